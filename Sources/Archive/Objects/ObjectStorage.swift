@@ -35,6 +35,8 @@ final class RemoteObject: ByteSource {
         self.storage = storage
     }
 
+    var isRemote: Bool { true }
+
     func size() -> Int { bytes }
     func identity(isFinished: Bool) -> [Int] { [bytes] }
 

@@ -77,10 +77,3 @@ struct S3Failure: Error {
         }
     }
 }
-
-extension ArchiveError {
-    package init(ofBucket description: String) { self.init(description, code: EHOSTDOWN) }
-
-    /// Whether requests for other objects would fail too.
-    package var concernsBucket: Bool { code == EHOSTDOWN }
-}

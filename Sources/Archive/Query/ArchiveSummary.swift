@@ -114,7 +114,3 @@ package struct MergedSummary {
         return (low < breaks.count ? breaks[low] : end ?? .last) < count.position
     }
 }
-
-extension ArchivePosition {
-    fileprivate static let last = ArchivePosition(time: .max)
-}

@@ -11,7 +11,7 @@ package struct SearchCoverage {
 
     /// By archive; nothing for a bucket that is not searched.
     package var buckets: [String: Bucket] = [:]
-    /// The files on all disks and in all buckets, for ``ArchiveFilter/forFileCheck``; nil to check no files.
+    /// The files on all disks and in all buckets, for ``CoverageRequest/fileFilter``; nil to check no files.
     package var files: [FileEntry]?
     /// Whether files may be on members that have not answered.
     package var hasSilentNodes = false
@@ -66,13 +66,13 @@ package struct SearchCoverage {
     }
 
     package func check(_ filter: ArchiveFilter) -> CoverageCheck {
-        let period = filter.searchedPeriod
+        let period = CoverageRequest(filter).period
         let nodes = (running.map { ($0, false) } + absent.map { ($0, true) }).compactMap { report, isAbsent in
             let records = records(of: report, isAbsent: isAbsent, filter.archive, period)
             return records.isEmpty
                 ? nil : CoverageCheck.Node(report.node, records: records, end: isAbsent ? report.time : nil)
         }
-        return CoverageCheck(filter.questions, in: period, nodes: nodes)
+        return CoverageCheck(CoverageRequest(filter).questions, in: period, nodes: nodes)
     }
 
     /// The archives' backlogs, whatever their rows are.
@@ -150,35 +150,5 @@ package struct SearchCoverage {
             gap.until = gap.until.map { min($0, max(report.time, (gap.since ?? 0) + 1)) }
             return gap
         }
-    }
-}
-
-extension ArchiveFilter {
-    /// The filter for the files that tell whether any of this one's are missing.
-    package var forFileCheck: ArchiveFilter {
-        var wider = ArchiveFilter()
-        wider.archive = archive
-        wider.since =
-            searchedPeriod.lowerBound > FileLedger.margin ? searchedPeriod.lowerBound - FileLedger.margin : nil
-        wider.until = until.map { min($0, 1 << 48) + FileLedger.margin }
-        return wider
-    }
-
-    /// Of a search for a message's arrival, the millisecond in its id.
-    fileprivate var searchedPeriod: Range<Int64> {
-        if let time = publishedAt, (1..<1 << 48).contains(time) { return time..<time + 1 }
-        let start = min(max(0, since ?? 0), 1 << 48)
-        return start..<max(start + 1, until ?? .max)
-    }
-
-    fileprivate var questions: [CoverageCheck.Question] {
-        if let sources {
-            return sources.filters.map { .init(event: RecordedEvent.publish, topic: $0) }
-                + sources.events.map { .init(event: $0, topic: nil) }
-        }
-        if let events { return Set(events).map { .init(event: $0, topic: topic) } }
-        guard topic == nil, id == nil else { return [.init(event: nil, topic: topic)] }
-        let isTimeline = client != nil && text == nil && condition == nil
-        return [.init(event: nil, topic: nil)] + (isTimeline ? [.init(event: "client.connected", topic: nil)] : [])
     }
 }

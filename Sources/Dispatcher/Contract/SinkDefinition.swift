@@ -1,4 +1,3 @@
-package import Buffers
 package import Logging
 package import RowQueue
 package import RuleEngine
@@ -70,11 +69,9 @@ package struct SinkDefinition: Sendable {
     package var takesPackedRows = false
     /// Unless it is an archive: appends the text of a body that ``RowHeader/Flags/isPacked``, for an archive's dead letters
     /// that are replayed to it.
-    package var unpack: Unpacker?
+    package var unpack: RowUnpacker?
     /// Called on the sink's thread with the rows that have ended undelivered since the last call.
     package var onLoss: (@Sendable (LostRows) -> Void)?
-
-    package typealias Unpacker = @Sendable (Bytes, OutputBuffer) -> Void
 
     package init(
         name: String, type: String, worker: WorkerSettings, renderer: any RowRenderer,

@@ -1,4 +1,3 @@
-import Buffers
 import RowQueue
 
 /// How one version of an action renders its rows. Immutable.
@@ -11,12 +10,12 @@ final class RowFormat: Sendable {
     let origin: UInt64
     let storage: RowStorage
     let constantTarget: [UInt8]?
-    /// See ``SinkDefinition/unpack``.
-    let unpack: SinkDefinition.Unpacker?
+    /// Nil for an archive.
+    let unpack: RowUnpacker?
 
     init(
         _ renderer: any RowRenderer, order: DeliveryOrder, content: UInt64, origin: UInt64,
-        unpack: SinkDefinition.Unpacker?
+        unpack: RowUnpacker?
     ) {
         self.unpack = unpack
         self.renderer = renderer

@@ -64,6 +64,9 @@ package final class RuleUse: Sendable {
     }
 }
 
+/// Appends the text of a body that is in an archive's binary form.
+package typealias RowUnpacker = @Sendable (Bytes, OutputBuffer) -> Void
+
 /// The lengths of the parts that precede a row's body.
 package struct RenderedParts {
     package var target = 0

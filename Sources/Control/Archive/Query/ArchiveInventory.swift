@@ -31,7 +31,7 @@ struct ArchiveInventory {
         let names =
             own.files.map(\.name.archive) + own.archives.keys + (own.coverage ?? []).map(\.archive)
             + plane.archive.sinks.map(\.archive.settings.name)
-        let wider = request.filter.forFileCheck
+        let wider = CoverageRequest(request.filter).fileFilter
         return Part(
             own: own.limited(to: request.filter),
             absent: absent.map { $0.limited(to: request.filter) },
@@ -133,7 +133,7 @@ struct ArchiveInventory {
     private mutating func listObjects(of archive: String, _ plane: ControlPlane) {
         guard let target = settings[archive]?.upload else { return }
         let token = reports.map { "\($0.instance) \($0.archives[archive]?.offloads ?? 0)" }.hashValue
-        let wanted = coverage.files == nil ? filter : filter.forFileCheck
+        let wanted = coverage.files == nil ? filter : CoverageRequest(filter).fileFilter
         switch plane.archive.objects(of: archive, in: target, for: wanted, token: token) {
         case .success(let found):
             objects += found.filter(filter.mayMatch)

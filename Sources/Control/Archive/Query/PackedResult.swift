@@ -9,12 +9,12 @@ package struct PackedResult: ControlMessage {
     init(_ full: ArchiveResult) {
         result = full
         result.rows = []
-        rows = PackedRows.pack(full.rows)
+        rows = Base64Rows.pack(full.rows)
     }
 
     package func unpacked() throws -> ArchiveResult {
         var full = result
-        full.rows = try PackedRows.unpack(rows)
+        full.rows = try Base64Rows.unpack(rows)
         return full
     }
 }

@@ -88,7 +88,7 @@ package enum PastRequests {
         // After a retried write, one archive may have a record twice. Its delivery id makes it unique.
         var seen: Set<String> = []
         return try DistinctSearch(search: ClusterSearch(plane: plane, caller: caller).page).page(request) {
-            matcher.matches($0) && seen.insert($0.json).inserted
+            matcher.matches(json: $0.json) && seen.insert($0.json).inserted
         }
     }
 

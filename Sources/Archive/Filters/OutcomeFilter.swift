@@ -28,8 +28,8 @@ package struct OutcomeMatcher {
         statuses = filter.statuses.map(Set.init)
     }
 
-    package func matches(_ match: ArchivePage.Match) -> Bool {
-        var json = match.json
+    package func matches(json: String) -> Bool {
+        var json = json
         return json.withUTF8 { matches(Bytes($0)) }
     }
 

@@ -2,7 +2,7 @@ import Buffers
 import RuleEngine
 
 /// Rows in one text that JSON need not escape: JSON Lines in Base64.
-package enum PackedRows {
+package enum Base64Rows {
     package static func pack(_ rows: [String]) -> String {
         let (lines, packed) = (OutputBuffer(), OutputBuffer())
         for row in rows {

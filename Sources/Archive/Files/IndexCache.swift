@@ -80,13 +80,13 @@ package final class IndexCache: Sendable {
 
     private func known(_ file: any ByteSource, isFinished: Bool) throws(ArchiveError) -> Entry {
         let identity = try file.identity(isFinished: isFinished)
-        let (shelf, path) = (file is RemoteObject ? 1 : 0, file.path)
+        let (shelf, path) = (file.isRemote ? 1 : 0, file.path)
         return shelves.withLock { $0[shelf].entries[path] }.flatMap { $0.identity == identity ? $0 : nil }
             ?? Entry(identity: identity)
     }
 
     private func store(_ entry: Entry, of file: any ByteSource) {
-        let (shelf, path) = (file is RemoteObject ? 1 : 0, file.path)
+        let (shelf, path) = (file.isRemote ? 1 : 0, file.path)
         shelves.withLock { $0[shelf].store(entry, at: path) }
     }
 }

@@ -4,6 +4,7 @@ import Glibc
 /// A file or an object that is read by ranges.
 protocol ByteSource: AnyObject {
     var path: String { get }
+    var isRemote: Bool { get }
     func size() throws(ArchiveError) -> Int
     /// Changes when the content is replaced; of a finished file, also when it is changed.
     func identity(isFinished: Bool) throws(ArchiveError) -> [Int]
@@ -12,6 +13,8 @@ protocol ByteSource: AnyObject {
 }
 
 extension FileHandle: ByteSource {
+    var isRemote: Bool { false }
+
     func size() throws(ArchiveError) -> Int { try status().st_size }
 
     func identity(isFinished: Bool) throws(ArchiveError) -> [Int] {
