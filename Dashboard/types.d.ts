@@ -429,6 +429,10 @@ interface Job {
   dropped?: number;
   redacted?: number;
   error?: string;
+  notes: string[];
+  target?: string;
+  resumable?: boolean;
+  backfill?: { results: number };
 }
 interface TraceStep {
   stage: string;

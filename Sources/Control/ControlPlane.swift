@@ -24,7 +24,7 @@ package final class ControlPlane: Sendable {
     /// Nil on a standalone node, and on one without threads.
     let archiveCopier: ArchiveCopier?
     let baselines = MetricBaselines()
-    let jobs = JobTable()
+    let jobs: JobTable
     let listenerGate: ListenerGate
     /// Asks the process to stop, as SIGTERM does.
     let terminate: @Sendable () -> Void
@@ -50,6 +50,7 @@ package final class ControlPlane: Sendable {
         self.logger = logger
         listenerGate = ListenerGate(runtime: node.runtime)
         dataDirectory = configuration.node.dataDirectory
+        jobs = JobTable(ReplayStore(dataDirectory: dataDirectory, files: node.files))
         audit = AuditLog(
             dataDirectory: configuration.node.dataDirectory, node: node.name, files: node.files, time: node.runtime,
             logger: logger)
@@ -71,7 +72,10 @@ package final class ControlPlane: Sendable {
     package func start() throws(ControlError) {
         try archiveCopier?.start()
         try rules.coverage.start()
-        if node.hasThreads { monitor.start() }
+        if node.hasThreads {
+            monitor.start()
+            jobs.load(self)
+        }
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)

@@ -1,23 +1,21 @@
 // Replays archived messages: counts them, asks, then shows the job's progress.
 
 import { get, post, request } from "../../core/api.js";
-import { h } from "../../core/dom.js";
+import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { sleep } from "../../core/tasks.js";
 import { confirm } from "../../components/dialog.js";
-import { field, input, select } from "../../components/form.js";
+import { button, field, input, select } from "../../components/form.js";
 import { withProgress } from "../../components/progress.js";
-import { notice } from "../../components/states.js";
+import { messageOf, notice } from "../../components/states.js";
 
 /**
- * Runs a job to its end. Aborting the signal cancels it.
- * @param {Record<string, unknown>} replay
+ * Follows a job to its end. Aborting the signal cancels it.
+ * @param {Job} job
  * @param {(done: number) => void} report
  * @param {AbortSignal} signal
  */
-async function runJob(replay, report, signal) {
-  /** @type {Job} */
-  let job = await post("archive/replay", replay);
+async function follow(job, report, signal) {
   const path = `jobs/${encodeURIComponent(job.id)}`;
   while (job.state === "running") {
     if (signal.aborted) await request("DELETE", path);
@@ -25,40 +23,87 @@ async function runJob(replay, report, signal) {
     job = await get(path);
     report(job.replayed);
   }
-  if (job.state === "failed") throw new Error(job.error);
   return job;
 }
 
-/** @param {number} count */
-function redactionWarning(count) {
-  return count > 0 && notice("warning", t("Parts of {n} of them were removed when they were archived.", { n: count }));
+/** @param {Job} job */
+function remarks({ notes, redacted = 0 }) {
+  const others = notes.filter((note) => !note.includes("were redacted"));
+  return [
+    redacted > 0 &&
+      notice("warning", t("Parts of {n} of them were removed when they were archived.", { n: redacted })),
+    others.length > 0 && notice("warning", h("ul", {}, ...others.map((note) => h("li", {}, note)))),
+  ];
+}
+
+/**
+ * Shows a job's progress, and then its result.
+ * @param {() => Promise<Job>} start
+ * @param {number | null} total
+ */
+function showJob(start, total) {
+  return withProgress(t("Replay messages"), total, async (report, signal) => {
+    const job = await follow(await start(), report, signal);
+    const { replayed, skipped, dropped = 0, backfill } = job;
+    return [
+      notice(job.state === "done" ? "good" : "neutral", [
+        t("Replayed {n} message.|Replayed {n} messages.", { n: replayed }),
+        backfill && ` ${t("Sent {n} result.|Sent {n} results.", { n: backfill.results })}`,
+      ]),
+      job.error && notice("bad", job.error),
+      job.resumable && notice("neutral", t("It has not finished. Open Replay again to resume it.")),
+      skipped > 0 && notice("warning", t("{n} skipped", { n: skipped })),
+      dropped > 0 && notice("warning", t("Subscribers with full queues dropped {n} of them.", { n: dropped })),
+      remarks(job),
+    ];
+  });
 }
 
 /**
  * @param {Record<string, unknown>} replay
  * @param {Job} dryRun
  */
-function confirmCount(replay, { replayed: total, redacted: counted = 0 }) {
-  const run = () =>
-    withProgress(t("Replay messages"), total, async (report, signal) => {
-      const { replayed, skipped, dropped = 0, redacted = 0 } = await runJob({ ...replay, limit: total }, report, signal);
-      return [
-        notice("good", t("Replayed {n} message.|Replayed {n} messages.", { n: replayed })),
-        skipped > 0 && notice("warning", t("{n} skipped", { n: skipped })),
-        dropped > 0 && notice("warning", t("Subscribers with full queues dropped {n} of them.", { n: dropped })),
-        redactionWarning(redacted),
-      ];
-    });
+function confirmCount(replay, dryRun) {
+  const { replayed: total, backfill } = dryRun;
+  // A limit would end a stateful rule's period early.
+  const start = () => post("archive/replay", backfill ? replay : { ...replay, limit: total });
   confirm({
     title: t("Replay messages"),
     verb: t("Replay"),
-    action: () => void run(),
+    action: () => void showJob(start, total),
     content: [
       h("p", {}, t("{n} message will be replayed.|{n} messages will be replayed.", { n: total })),
-      redactionWarning(counted),
+      backfill &&
+        h(
+          "p",
+          {},
+          t(
+            "The rule runs on separate state, and its actions get {n} result.|The rule runs on separate state, and its actions get {n} results.",
+            { n: backfill.results },
+          ),
+        ),
+      remarks(dryRun),
       "to_topic" in replay &&
         notice("warning", t("Every subscriber receives them, including those that already have them.")),
     ],
+  });
+}
+
+/**
+ * The replays that are running or can be resumed, each with a button.
+ * @param {() => void} close
+ */
+async function unfinishedJobs(close) {
+  /** @type {Listing<Job & { dry_run: boolean }>} */
+  const { data } = await get("jobs");
+  const unfinished = data.filter((job) => job.resumable || (job.state === "running" && !job.dry_run));
+  return unfinished.slice(0, 5).map((job) => {
+    const resume = () => {
+      close();
+      void showJob(() => post(`jobs/${encodeURIComponent(job.id)}/resume`), null);
+    };
+    const label = t("Unfinished: {target}", { target: job.target ?? job.id });
+    return h("div", { class: "row between" }, label, button(job.resumable ? t("Resume") : t("Show"), resume));
   });
 }
 
@@ -91,20 +136,31 @@ export function confirmArchiveReplay({ events = [], ...filter }) {
     { onchange: () => (target.value = kind.value === "to_topic" ? "${topic}" : "") },
   );
   const rate = input({ type: "number", min: 1, value: 1000, required: true });
+  const unfinished = h("div", { class: "stack", hidden: true });
   const dialog = confirm({
     title: t("Replay messages"),
     verb: t("Count messages"),
     content: [
+      unfinished,
       field(t("Replay to"), kind),
       field(t("Topic or name"), target, t("{template} is the original topic.", { template: "${topic}" })),
       field(t("Messages per second"), rate),
     ],
     async action() {
       const replay = { query, [kind.value]: target.value.trim() };
-      const dryRun = await runJob({ ...replay, dry_run: true }, () => {}, dialog.signal);
+      const dryRun = await follow(await post("archive/replay", { ...replay, dry_run: true }), () => {}, dialog.signal);
       if (dialog.signal.aborted) return;
-      if (!dryRun.replayed) throw new Error(t("No archived message matches"));
+      if (dryRun.state === "failed") throw new Error(dryRun.error);
+      if (!dryRun.replayed && !dryRun.backfill?.results) {
+        throw new Error([t("No archived message matches"), ...dryRun.notes].join("\n"));
+      }
       confirmCount({ ...replay, rate: Number(rate.value) }, dryRun);
     },
   });
+  void unfinishedJobs(dialog.close)
+    .catch((error) => [notice("warning", messageOf(error))])
+    .then((rows) => {
+      replace(unfinished, rows);
+      unfinished.hidden = rows.length === 0;
+    });
 }

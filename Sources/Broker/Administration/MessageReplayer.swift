@@ -1,8 +1,11 @@
+import Buffers
 package import Dispatcher
-import RuleEngine
+import RowQueue
+package import RuleEngine
 import Sinks
 
-/// Gives archived messages to a rule or to a sink, as if they had just been published. Subscribers do not see them.
+/// Gives archived messages to a rule or to a sink, as if they had just been published, and a replay's results to a rule's
+/// actions. Subscribers do not see the messages. [ADR-0053]
 package struct MessageReplayer: Sendable {
     package struct Original: Sendable {
         package var draft: MessageInjector.Draft
@@ -18,15 +21,40 @@ package struct MessageReplayer: Sendable {
     }
 
     package enum Target: Sendable {
+        /// A rule that remembers nothing between messages.
         case rule(id: String)
         /// It gets what `SELECT *` gives.
         case sink(SinkHandle)
         /// Every rule, except those that archive or have state.
         case allRules
+        /// The actions of a rule that does remember.
+        case actions(ruleID: String)
 
         fileprivate var producer: PublishAdmission.Producer {
-            if case .rule(let id) = self { .replay(ruleID: id) } else { .replay(ruleID: nil) }
+            switch self {
+            case .rule(let id), .actions(let id): .replay(ruleID: id)
+            case .sink, .allRules: .replay(ruleID: nil)
+            }
         }
+    }
+
+    /// What a call has led to. The rows of sinks with a log are committed.
+    package struct Receipt: Sendable {
+        /// Those that may have got rows.
+        package var sinks: [SinkHandle] = []
+        /// The name of the last error, if an action has failed on a result.
+        package var error: String?
+        /// The stateful rules that have not been given the republished results.
+        package var bypassedRules: Set<String> = []
+
+        package init() {}
+    }
+
+    package enum Failure: Error {
+        /// Nothing was sent.
+        case invalidTarget
+        /// The rows may or may not be delivered.
+        case notCommitted
     }
 
     /// Milliseconds for which one request waits for its turn.
@@ -37,6 +65,8 @@ package struct MessageReplayer: Sendable {
 
     package init(_ node: BrokerNode) { self.node = node }
 
+    // MARK: Targets
+
     /// The bytes that the fullest sink behind the target takes.
     package func room(_ target: Target) -> Int {
         guard case .sink(let worker) = target else {
@@ -45,13 +75,14 @@ package struct MessageReplayer: Sendable {
         return worker.roomForReplay
     }
 
+    /// Whether a rule of the target has a republish action.
+    package func republishes(_ target: Target) -> Bool {
+        rules(target).flatMap(\.actions).contains { if case .republish = $0.unguarded { true } else { false } }
+    }
+
     /// Whether the next messages may be replayed. Blocks until it is the replay's turn, or for some seconds.
     package func isAdmitted(_ target: Target) -> Bool {
-        guard let shard = node.shards.first else { return true }
-        let republishes = rules(target).flatMap(\.actions).contains {
-            if case .republish = $0.unguarded { true } else { false }
-        }
-        guard republishes else { return true }
+        guard let shard = node.shards.first, republishes(target) else { return true }
         let call = ShardCall<Bool>(on: shard) { shard, finish in
             let admission = shard.admission
             admission.request(
@@ -62,61 +93,126 @@ package struct MessageReplayer: Sendable {
         return (try? call.wait(milliseconds: 10_000)) ?? false
     }
 
-    /// Whether the target is an enabled rule without state, or a sink, that does not write to an archive.
+    /// Whether the target is an enabled rule of its kind, or a sink, that does not write to an archive.
     package func isValid(_ target: Target) -> Bool {
         switch target {
         case .sink(let worker): worker.type != ArchiveSink.typeName
-        case .rule: !rules(target).isEmpty
+        case .rule, .actions: !rules(target).isEmpty
         case .allRules: true
         }
     }
 
-    /// Blocks; not for a shard's thread.
-    package func replay(_ messages: [Original], to target: Target) throws(ShardTimeout) {
-        guard let shard = node.shards.first else { throw ShardTimeout(shard: 0) }
-        let rules = rules(target)
-        try ShardCall(
-            on: shard,
-            returning: { shard in
-                shard.pipeline.publishEvents()
-                for original in messages {
-                    let message = Self.message(original, on: shard)
-                    withExtendedLifetime(message) {
-                        if case .sink(let worker) = target, let everything = Self.everything {
-                            shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker)
-                        }
-                        shard.rules.replayer.replay(
-                            message.view, through: rules.filter { $0.takes(topic: message.view.topic) })
-                    }
-                }
-                shard.admission.charge(shard.pipeline.publishDeferred().obstacle, to: target.producer)
-                shard.rules.handOver()
-            }
-        ).wait(milliseconds: 10_000)
+    /// What a replay runs on state of its own; nil for a rule that remembers nothing, or that does not exist.
+    package func statefulRule(_ id: String) -> StatefulRule? {
+        guard let rule = node.activeRules.rule(id), rule.remembers else { return nil }
+        if let state = rule.state { return state.rule }
+        var settings = StateSettings()
+        settings.filters = rule.gate?.settings ?? RowGateSettings()
+        settings.ttl = StateSettings.forever
+        return StatefulRule(rule.compiled, settings)
+    }
+
+    /// Whether the actions of a rule get the message of a result, as those of a rule with only local filters do.
+    package func actionsReadMessages(of id: String) -> Bool { node.activeRules.rule(id)?.state == nil }
+
+    /// Whether the results of the rule would be lost: all its actions are disabled, or one cannot run on this node.
+    package func lacksActions(of id: String) -> Bool {
+        let actions = node.activeRules.rule(id)?.actions.map(\.unguarded) ?? []
+        return actions.contains { if case .missing = $0 { true } else { false } }
+            || !actions.isEmpty && actions.allSatisfy { if case .disabled = $0 { true } else { false } }
+    }
+
+    /// For a replay's own evaluations. It shares no `kv_store` with the shards.
+    package func makeContext() -> EvaluationContext {
+        EvaluationContext(node: node.name, environment: node.core.ruleEnvironment)
     }
 
     private func rules(_ target: Target) -> [InstalledRule] {
         node.activeRules.rules.filter { rule in
-            guard rule.isEnabled, !rule.workers.contains(where: { $0.type == ArchiveSink.typeName }) else {
-                return false
-            }
-            // Its state would take them for new messages.
-            guard rule.state == nil else { return false }
-            return switch target {
-            case .rule(let id): rule.id == id
-            case .allRules: true
-            case .sink: false
-            }
+            let isWanted =
+                switch target {
+                case .rule(let id): rule.id == id && !rule.remembers
+                case .actions(let id): rule.id == id && rule.remembers
+                // Its state would take them for new messages.
+                case .allRules: rule.state == nil
+                case .sink: false
+                }
+            return isWanted && rule.isEnabled && !rule.workers.contains { $0.type == ArchiveSink.typeName }
         }
+    }
+
+    // MARK: Sending
+
+    /// Blocks until the rows are committed; not for a shard's thread.
+    /// - Parameter replay: the replay's number. A message has the same delivery ids whenever that replay sends it.
+    package func replay(_ messages: [Original], to target: Target, replay: UInt64) throws(Failure) -> Receipt {
+        let rules = rules(target)
+        if case .rule = target, rules.isEmpty { throw .invalidTarget }
+        return try commit(target) { shard, receipt in
+            var used: [String: InstalledRule] = [:]
+            for original in messages {
+                let message = Self.message(original, on: shard)
+                let key = DeliveryID(
+                    high: stableHash(text: original.id, seed: replay), low: stableHash(text: original.id, seed: ~replay)
+                )
+                withExtendedLifetime(message) {
+                    if case .sink(let worker) = target, let everything = Self.everything {
+                        return shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker, id: key)
+                    }
+                    let taking = rules.filter { $0.takes(topic: message.view.topic) }
+                    for rule in taking { used[rule.id] = rule }
+                    shard.rules.repeats.note(message.view.id, as: .init(key: key))
+                    shard.rules.replayer.replay(message.view, through: taking)
+                }
+            }
+            receipt.sinks = if case .sink(let worker) = target { [worker] } else { used.values.flatMap(\.workers) }
+            return shard.pipeline.publishDeferred()
+        }
+    }
+
+    /// Blocks until the rows are committed; not for a shard's thread.
+    package func replay(_ results: [ReplayedResult], toActionsOf id: String) throws(Failure) -> Receipt {
+        let target = Target.actions(ruleID: id)
+        guard let rule = rules(target).first else { throw .invalidTarget }
+        return try commit(target) { shard, receipt in
+            let stage = shard.rules
+            let counters = stage.replayer.replay(results, through: rule)
+            stage.pending.stateInputs.bypassed = []
+            let derived = shard.pipeline.publishDeferred()
+            stage.window.evaluateBacklog()
+            receipt.sinks = rule.workers
+            receipt.error = counters.lastFailure?.error.name
+            receipt.bypassedRules = stage.pending.stateInputs.bypassed.take() ?? []
+            return derived
+        }
+    }
+
+    /// - Parameter body: makes the rows, and publishes the deferred messages.
+    private func commit(
+        _ target: Target, _ body: @escaping @Sendable (Shard, inout Receipt) -> PublishPipeline.Outcome
+    ) throws(Failure) -> Receipt {
+        // Always the first shard, so that consecutive calls keep their order.
+        guard let shard = node.shards.first else { throw .notCommitted }
+        let call = ShardCall<Receipt?>(on: shard) { shard, finish in
+            shard.rules.window.evaluateBacklog()
+            shard.pipeline.publishEvents()
+            var receipt = Receipt()
+            let derived = body(shard, &receipt)
+            shard.admission.charge(derived.obstacle, to: target.producer)
+            shard.rules.pending.awaitCommit(replicated: receipt.sinks.contains(where: \.requiresReplication))
+            shard.rules.handOver()
+            guard !derived.storage.contains(.refused) else { return finish(nil) }
+            guard let persistence = shard.persistence else { return finish(receipt) }
+            persistence.whenCommitted(derived.storage) { [receipt] in finish($0 ? receipt : nil) }
+        }
+        guard let receipt = try? call.wait(milliseconds: 10_000) else { throw .notCommitted }
+        return receipt
     }
 
     private static func message(_ original: Original, on shard: Shard) -> Message {
         let publisher = Publisher(
             clientID: original.clientID, username: original.username, peerHost: original.peerHost, peerName: "")
-        let id = UInt64(original.id.prefix(16), radix: 16).flatMap { high in
-            UInt64(original.id.dropFirst(16), radix: 16).map { MessageID(high: high, low: $0) }
-        }
         return MessageInjector.makeMessage(
-            original.draft, by: publisher, id: id, receivedAt: original.receivedAt, on: shard)
+            original.draft, by: publisher, id: MessageID(hex: original.id), receivedAt: original.receivedAt, on: shard)
     }
 }

@@ -100,27 +100,10 @@ final class ResultRouter: StateHost {
         stage.window.evaluateBacklog()
         let runner = stage.sets.runner(of: rule)
         let event = ResultEvent()
-        let none = Bytes(start: nil, count: 0)
         stage.presence.beginResults(of: results.leadership, now: stage.context.uptimeNanoseconds)
         let recorder = recordNotes(of: results, on: shard)
         results.forEach { result, id in
-            let source = result.source
-            // A window has no client or topic. Its key keeps its rows in order, and lets other keys' go in parallel.
-            let isWindow = result.error == nil && source.clientID.isEmpty && source.topic.isEmpty
-            var record = RowEvent(
-                timestamp: result.time, clientID: isWindow ? result.key : source.clientID,
-                topic: isWindow ? result.key : source.topic)
-            record.isKeyed = isWindow
-            // A device's messages may come from several clients, and a `resolved` must not overtake its `firing`.
-            if rule.state?.rule.kind != .filter { record.stateKey = isWindow ? result.key : result.orderKey }
-            record.deliveryID = id
-            record.isExactlyOnce = true
-            record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
-            var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)
-            traits.hops = source.hops
-            let message = MessageView(
-                topic: source.topic, properties: none, payload: none, traits: traits,
-                id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? runner.publisher : nil)
+            var (record, message) = runner.event(of: result, id: id)
             let note = result.note
             if let note { record.messageID = SourceMessageID(note.subject.id) }
             func act() { stage.evaluator.act(on: result, runner, as: record, event: event, message: message) }

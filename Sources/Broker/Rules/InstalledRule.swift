@@ -122,6 +122,12 @@ final class InstalledRule: Sendable {
         return made
     }
 
+    /// Whether its rows depend on earlier messages.
+    var remembers: Bool {
+        guard let filters = gate?.settings else { return state != nil }
+        return state != nil || filters.onChange != nil || filters.suppress != nil || filters.throttle != nil
+    }
+
     /// Whether it can hold rows back.
     var hasFilters: Bool { gate != nil || state?.rule.settings.filters.isOpen == false }
 

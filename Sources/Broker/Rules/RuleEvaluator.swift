@@ -162,6 +162,10 @@ final class RuleEvaluator {
     /// A stateful rule's actions run later, for the results of its state.
     @inline(never)
     private func enqueue(_ runner: RuleRunner, _ inputs: InputWriter, event: any EventColumns, message: MessageView?) {
+        guard pending.stateInputs.bypassed?.insert(runner.rule.id) == nil else {
+            runner.counters.noResult.add(1)
+            return tracer.note(runner.rule, .heldBack, "a replay")
+        }
         guard inputs.channel.rule.takesMatch(&context.random) else { return countSampled(runner, rows: rows.count) }
         do throws(EvaluationError) {
             try pending.stateInputs.add(

@@ -2,8 +2,10 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
+import RuleFiles
 
-/// Gives archived messages and rules' dead letters to rules. Subscribers do not see them. Confined to its shard.
+/// Gives archived messages and rules' dead letters to rules, and a replay's results to actions. Subscribers do not see the
+/// messages. Confined to its shard.
 final class RuleReplayer {
     enum Outcome: Sendable {
         /// The dead letter can be removed once the rows are committed. The steps are for its message's trace.
@@ -19,6 +21,7 @@ final class RuleReplayer {
     private let writer: RowWriter
     private let context: EvaluationContext
     private let rows = RowList()
+    private let resultEvent = ResultEvent()
 
     init(
         sets: ShardRules, window: EvaluationWindow, evaluator: RuleEvaluator, actions: ActionRunner,
@@ -42,7 +45,7 @@ final class RuleReplayer {
     }
 
     /// The sink keeps a row that it cannot render.
-    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to sink: SinkHandle) {
+    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to sink: SinkHandle, id: DeliveryID) {
         window.evaluateBacklog()
         let event = evaluator.event
         event.kind = .messagePublish
@@ -52,11 +55,54 @@ final class RuleReplayer {
             timestamp: context.nowNanoseconds / 1_000_000,
             clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
         record.messageID = SourceMessageID(message.id)
+        record.deliveryID = id
         writer.begin(record, kind: .message)
         rows.removeAll()
         guard case .passed(1...) = rule.evaluate(event, in: context, rows: rows) else { return }
         writer.replaying { writer.append(rows[0], to: sets.appender(of: sink), sink.replayUse) }
         context.actionFailure = nil
+    }
+
+    // MARK: Results
+
+    /// Runs a rule's actions for results that a replay has computed. The rule's own counters stay as they are.
+    /// - Returns: what the actions count, also when the deferred messages are published.
+    func replay(_ results: [ReplayedResult], through rule: InstalledRule) -> RuleCounters {
+        window.evaluateBacklog()
+        let runner = RuleRunner(rule, isCounted: false, appender: sets.appender(of:))
+        let (original, arena) = (ArchivedEvent(), Arena())
+        for replayed in results {
+            replayed.record.withUnsafeBytes { record in
+                replayed.line.withUnsafeBytes { line in
+                    var reader = StoredReader(record)
+                    guard let result = StateResult(&reader) else { return assertionFailure("The record is a result.") }
+                    arena.reset()
+                    let hasOriginal = !line.isEmpty && (try? original.read(line, in: arena)) != nil
+                    replay(result, key: replayed.key, of: hasOriginal ? original : nil, runner)
+                }
+            }
+        }
+        return runner.counters
+    }
+
+    private func replay(_ result: StateResult, key: DeliveryID, of original: ArchivedEvent?, _ runner: RuleRunner) {
+        var (record, message) = runner.event(of: result, id: key)
+        record.queuedAt = context.nowNanoseconds / 1_000_000
+        if let id = original.flatMap({ MessageID(hex: $0.text(of: .id)) }) { record.messageID = SourceMessageID(id) }
+        writer.begin(record, kind: .result, key: key)
+        resultEvent.result = result
+        let event: any EventColumns = original ?? resultEvent
+        func act() {
+            do throws(EvaluationError) {
+                let row = try result.row(in: context.arena)
+                actions.run(runner, row: row, number: 0, event: event, message: message)
+                if failures.hasFailedRows {
+                    failures.endRows(of: runner, .result(row), event: event, message: message)
+                }
+            } catch { failures.stateRejected(error, runner, event: event, message: message) }
+        }
+        // Only a message has a trace for the rows' outcomes.
+        if record.messageID == .none { act() } else { writer.replaying(act) }
     }
 
     // MARK: Dead letters

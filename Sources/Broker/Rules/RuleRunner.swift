@@ -1,4 +1,6 @@
+import Buffers
 import Dispatcher
+import MQTTCodec
 import RowQueue
 import RuleEngine
 import RuleState
@@ -64,6 +66,29 @@ final class RuleRunner {
         inputs = rule.state.map(InputWriter.init)
         deadLetter = rule.deadLetter.map { (appender($0.worker), $0.use) }
         actionLetters = rule.actionLetters.map { letter in letter.map { (appender($0.worker), $0.use) } }
+    }
+
+    /// What sinks and actions are told of a result of the rule's state. Both borrow its bytes.
+    func event(of result: StateResult, id: DeliveryID) -> (record: RowEvent, message: MessageView) {
+        let source = result.source
+        // A window has no client or topic. Its key keeps its rows in order, and lets other keys' go in parallel.
+        let isWindow = result.error == nil && source.clientID.isEmpty && source.topic.isEmpty
+        var record = RowEvent(
+            timestamp: result.time, clientID: isWindow ? result.key : source.clientID,
+            topic: isWindow ? result.key : source.topic)
+        record.isKeyed = isWindow
+        // A device's messages may come from several clients, and a `resolved` must not overtake its `firing`.
+        if rule.state?.rule.kind ?? .filter != .filter { record.stateKey = isWindow ? result.key : result.orderKey }
+        record.deliveryID = id
+        record.isExactlyOnce = true
+        record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
+        var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)
+        traits.hops = source.hops
+        let none = Bytes(start: nil, count: 0)
+        let message = MessageView(
+            topic: source.topic, properties: none, payload: none, traits: traits,
+            id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? publisher : nil)
+        return (record, message)
     }
 }
 

@@ -9,6 +9,9 @@ final class StateInputs {
     private let rowStore: (any RowStore)?
     /// Those of the enabled rules.
     var channels: [StateChannel] = []
+    /// Set while the results of a replay are republished, which must not enter any live state: the rules that have been
+    /// skipped.
+    var bypassed: Set<String>?
     private var writers: [InputWriter] = []
     /// An acknowledgement depends on some of them.
     private var areAwaited = false

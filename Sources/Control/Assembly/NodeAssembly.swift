@@ -85,11 +85,14 @@ package struct NodeAssembly: Sendable {
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
         cluster?.awaitCatchUp(of: node)
+        plane.jobs.resumeInterrupted(plane)
     }
 
     /// Hands over the clients and their data, and leaves the links. The caller then stops the broker.
     /// - Parameter stopCommands: ends the sources of commands, and waits for those that run.
     package func stop(stopCommands: () -> Void) {
+        // Before the subscribers of replays are disconnected.
+        plane.jobs.interrupt()
         evacuation.handOver(until: node.runtime.now + Int64(drainTimeout / .milliseconds(1)))
         evacuation.stop()
         cluster?.node.endWaiting()

@@ -38,7 +38,7 @@ struct RowOrigin {
     var payloadEncoding = PayloadEncoding.utf8
     /// The row was forwarded as a dead letter. It is not forwarded again, so forwarding cannot loop.
     var isDeadLetter = false
-    /// When a dead letter was queued again, in milliseconds since 1970. Its age counts from then.
+    /// When a dead letter or a replayed result was queued, in milliseconds since 1970. Its age counts from then.
     var requeuedAt: Int64?
     var keys: (client: UInt64, topic: UInt64)?
     /// See ``RowEvent/replyRequest``.
@@ -55,6 +55,7 @@ struct RowOrigin {
         messageID = event.messageID
         isDeadLetter = event.isDeadLetter
         replyRequest = event.replyRequest
+        if event.queuedAt != 0 { requeuedAt = event.queuedAt }
         if event.archives != 0 { trace = RowTrace(messageID: event.messageID, archives: event.archives) }
         keys =
             event.stateKey.isEmpty

@@ -25,6 +25,8 @@ package struct RowEvent {
     package var archives: UInt64 = 0
     /// For a row that may be made again and is to keep its id; nil for a new id.
     package var deliveryID: DeliveryID?
+    /// Unless 0, the row's age counts from this time instead of ``timestamp``.
+    package var queuedAt: Int64 = 0
     /// An encoded ``ReplyRequest``; empty unless the action replies.
     package var replyRequest = Bytes(start: nil, count: 0)
 

@@ -62,7 +62,7 @@ package final class SinkHandle: Sendable {
     package func replayUse(like use: RuleUse) -> RuleUse {
         injector.use(
             ruleID: use.ruleID, undefinedAs: use.undefinedAs, payloadEncoding: use.payloadEncoding,
-            hasErrorAction: use.hasErrorAction)
+            jsonTextOutputs: use.jsonTextOutputs, hasErrorAction: use.hasErrorAction)
     }
 
     /// While it is set, no batch waits for more rows.

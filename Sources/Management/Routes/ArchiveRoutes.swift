@@ -38,6 +38,12 @@ enum ArchiveRoutes {
         var every, timeout: String?
     }
 
+    /// What replaces the members of the replay's request.
+    struct Resumption: ControlMessage {
+        var speed, rate: Double?
+        var allowPartial: Bool?
+    }
+
     private static let filters = [
         "archive", "since", "until", "client", "topic", "events", "id", "where", "select", "limit", "cursor", "follow",
         "text", "order", "timezone",
@@ -88,6 +94,17 @@ enum ArchiveRoutes {
             ])
             try request.rejectMembers(of: "query", except: filters.filter { $0 != "limit" })
             return try request.run(ReplayOperations.start, replay)
+        },
+        .get("/jobs", "List the replays of all nodes, the newest first", query: Route.Parameter.paging) { request in
+            let jobs = try request.gather(ReplayOperations.list, Empty()).flatMap(\.value)
+            return try request.page(of: jobs.sorted { $0.startedAt ?? 0 > $1.startedAt ?? 0 })
+        },
+        .send(.post, "/jobs/{id}/resume", "Resume a replay", status: 202, body: Resumption.self) {
+            request, changes -> JobRecord in
+            try request.rejectMembers(except: ["speed", "rate", "allow_partial"])
+            return try request.run(
+                ReplayOperations.resume,
+                .init(id: request["id"], speed: changes.speed, rate: changes.rate, allowPartial: changes.allowPartial))
         },
         .get("/jobs/{id}", "Show a replay's progress") {
             try $0.gather(ReplayOperations.show, Target(id: $0["id"]))[0].value

@@ -1,17 +1,17 @@
-import Buffers
-import RuleEngine
+package import Buffers
+package import RuleEngine
 
 /// A line of an archive as an event: the members of its object are the columns. One object for a whole file.
 ///
 /// JSON's null and the text `undefined` stand for a column without a value, since that is how a file sink writes it.
-final class ArchivedEvent: EventColumns {
+package final class ArchivedEvent: EventColumns {
     private(set) var kind = EventName.messagePublish
     private(set) var topic = Bytes(start: nil, count: 0)
     /// The id of the source whose message it is.
     private(set) var source: String?
     /// Milliseconds since 1970, when the line has a time that can be.
     private(set) var timestamp: Int?
-    private(set) var present: [Column] = []
+    package private(set) var present: [Column] = []
     private var values: [Value] = []
     private var last: [(key: [UInt8], column: Column)] = []
     private var known: [[UInt8]: Column] = [:]
@@ -29,21 +29,26 @@ final class ArchivedEvent: EventColumns {
     private static let kinds = Dictionary(
         uniqueKeysWithValues: EventName.allCases.map { (Array($0.rawValue.utf8), $0) })
 
-    struct BadLine: Error { let reason: String }
+    package struct BadLine: Error { package let reason: String }
 
-    func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
+    package init() {}
+
+    /// Whether the rule's FROM takes it.
+    package func isTaken(by rule: CompiledRule) -> Bool { rule.listens(to: kind, topic: topic, source: source) }
+
+    package func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
         for index in present.indices where present[index] == column { return values[index] }
         return .undefined
     }
 
     /// Empty unless the column has a text.
-    func text(of column: Column) -> String {
+    package func text(of column: Column) -> String {
         guard let index = present.firstIndex(of: column), values[index].isText else { return "" }
         return String(decoding: values[index].bytes, as: UTF8.self)
     }
 
     /// Becomes the event of a line, which must outlive it.
-    func read(_ line: Bytes, in arena: Arena) throws(BadLine) {
+    package func read(_ line: Bytes, in arena: Arena) throws(BadLine) {
         arena.admit(inputBytes: line.count)
         let root: Value
         do throws(EvaluationError) { root = try JSON.decode(line, in: arena) } catch {

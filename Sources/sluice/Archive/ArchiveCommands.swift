@@ -7,7 +7,7 @@ import JSONTree
 struct ArchiveCommands: ParsableCommand {
     static let configuration = group(
         "archive", "Search, count and replay the archived message flow.",
-        [Query.self, Stats.self, List.self, ArchiveReplay.self])
+        [Query.self, Stats.self, List.self, ArchiveReplay.self, ArchiveReplays.self])
 
     struct Query: ParsableCommand {
         static let configuration = CommandConfiguration(

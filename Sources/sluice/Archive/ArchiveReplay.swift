@@ -6,11 +6,15 @@ struct ArchiveReplay: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
         abstract: "Send archived messages to a topic, an action or a rule.",
-        discussion:
-            "Ctrl-C cancels it. A replay that ends early exits with 1 and prints the --cursor that continues it.")
+        discussion: """
+            A stateful rule runs on separate state, by the original times, and its actions get the results. Ctrl-C \
+            cancels a replay. One that ends early exits with 1, and prints the --resume that continues it.
+            """)
 
     @OptionGroup var filter: ArchiveFilterOptions
-    @Option(help: "Continue from where a previous command stopped.") var cursor: String?
+    @Option(help: "Begin a new replay where a previous command stopped.") var cursor: String?
+    @Option(help: ArgumentHelp("Continue this replay, or watch it if it is running.", valueName: "id")) var resume:
+        String?
     @Option(help: "Publish to this template, such as 'replay/${topic}'.") var toTopic: String?
     @Option(help: "Send the messages to this action or webhook, bypassing its rule's SQL.") var toAction: String?
     @Option(help: "Send the messages to this rule.") var toRule: String?
@@ -19,26 +23,54 @@ struct ArchiveReplay: NodeCommand {
     @Option(help: "Stop after this many messages.") var limit: Int?
     @Flag(help: "With --to-topic: keep the retain flag.") var keepRetain = false
     @Flag(help: "With --to-topic: also run the rules on the messages.") var throughRules = false
-    @Flag(help: "Only count the messages.") var dryRun = false
+    @Flag(help: "Only count the messages, and a stateful rule's results.") var dryRun = false
     @OptionGroup var target: NodeTarget
 
     func run(on node: NodeSession) throws {
+        let job = try watch(resume.map { try resume($0, on: node) } ?? start(on: node), node)
+        try node.print(job, text: summary(of: job))
+        guard job.state == .done, job.skipped == 0, job.dropped ?? 0 == 0, job.backfill?.incomplete ?? 0 == 0 else {
+            throw ExitCode(1)
+        }
+    }
+
+    private func start(on node: NodeSession) throws -> JobRecord {
         let request = try ReplayRequest(
             query: filter.query(cursor: cursor), toTopic: toTopic, toAction: toAction, toRule: toRule,
             speed: number(speed, unit: "x"), rate: number(rate, unit: "/s"),
             limit: limit, keepRetain: keepRetain, throughRules: throughRules, allowPartial: filter.allowPartial,
             dryRun: dryRun)
-        let job = try watch(node.client.run(ReplayOperations.start, request), node)
-        var text = "\(dryRun ? "Would replay" : "Replayed") \(job.replayed) message\(job.replayed == 1 ? "" : "s")"
-        text += job.skipped > 0 ? "; \(job.skipped) skipped" : ""
-        text +=
-            (job.dropped ?? 0 > 0 ? "; subscribers dropped \(job.dropped ?? 0).\n" : ".\n") + job.notes.lines(\.escaped)
-        if job.state != .done { text += (job.error ?? "Cancelled.") + "\n" }
-        if job.state != .done || job.replayed + job.skipped == limit, !dryRun, let cursor = job.cursor {
-            text += "To continue, add: --cursor \(cursor)\n"
+        return try node.client.run(ReplayOperations.start, request)
+    }
+
+    private func resume(_ id: String, on node: NodeSession) throws -> JobRecord {
+        let fixed = [
+            filter.since, filter.until, filter.client, filter.topic, filter.id, filter.text, filter.condition,
+            filter.archive, cursor, toTopic, toAction, toRule,
+        ]
+        guard fixed.allSatisfy({ $0 == nil }), limit == nil, !keepRetain, !throughRules, !dryRun else {
+            throw ControlError(.invalid, "--resume takes only --speed, --rate and --allow-partial")
         }
-        try node.print(job, text: text)
-        guard job.state == .done, job.skipped == 0, job.dropped ?? 0 == 0 else { throw ExitCode(1) }
+        let request = try ResumeRequest(
+            id: id, speed: number(speed, unit: "x"), rate: number(rate, unit: "/s"),
+            allowPartial: filter.allowPartial ? true : nil)
+        return try node.client.run(ReplayOperations.resume, request)
+    }
+
+    private func summary(of job: JobRecord) -> String {
+        var text = "\(job.dryRun ? "Would replay" : "Replayed") \(job.replayed) message\(job.replayed == 1 ? "" : "s")"
+        text += job.skipped > 0 ? "; \(job.skipped) skipped" : ""
+        text += job.dropped ?? 0 > 0 ? "; subscribers dropped \(job.dropped ?? 0).\n" : ".\n"
+        if let results = job.backfill?.results {
+            text += "\(job.dryRun ? "Would send" : "Sent") \(results) result\(results == 1 ? "" : "s").\n"
+        }
+        text += job.notes.lines(\.escaped)
+        if job.state != .done { text += (job.error ?? "Cancelled.") + "\n" }
+        if job.resumable == true { text += "To resume: sluice archive replay --resume \(job.id)\n" }
+        // A cursor has no state.
+        let isUnfinished = job.state != .done && job.backfill == nil || job.replayed + job.skipped == limit
+        if isUnfinished, !job.dryRun, let cursor = job.cursor { text += "To continue, add: --cursor \(cursor)\n" }
+        return text
     }
 
     private func watch(_ started: JobRecord, _ node: NodeSession) throws -> JobRecord {
@@ -46,17 +78,24 @@ struct ArchiveReplay: NodeCommand {
         var (job, isCancelled) = (started, false)
         defer { progress.clear() }
         Interrupt.trap()
-        while job.state == .running {
-            blockingSleep(seconds: 0.1)
-            // Behind a load balancer the next request may reach another node.
-            if Interrupt.isRequested, !isCancelled {
-                isCancelled = try !node.client.gather(ReplayOperations.cancel, id).answers.isEmpty
+        do throws(ControlError) {
+            while job.state == .running {
+                blockingSleep(seconds: 0.1)
+                // Behind a load balancer the next request may reach another node.
+                if Interrupt.isRequested, !isCancelled {
+                    isCancelled = try !node.client.gather(ReplayOperations.cancel, id).answers.isEmpty
+                }
+                job =
+                    try target.url == nil && resume == nil
+                    ? node.client.run(ReplayOperations.show, id)
+                    : node.client.gather(ReplayOperations.show, id).requiringAnswer().answers[0].value
+                progress.show("\(job.replayed) messages" + (job.backfill.map { ", \($0.results) results" } ?? ""))
             }
-            job =
-                try target.url == nil
-                ? node.client.run(ReplayOperations.show, id)
-                : node.client.gather(ReplayOperations.show, id).requiringAnswer().answers[0].value
-            progress.show("\(job.replayed) messages")
+        } catch var error {
+            if job.resumable != nil, !job.dryRun {
+                error.message += "\nTo watch or resume the replay: sluice archive replay --resume \(job.id)"
+            }
+            throw error
         }
         return job
     }

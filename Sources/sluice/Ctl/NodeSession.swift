@@ -67,7 +67,7 @@ struct NodeSession {
         Console.write(isJSON ? try ControlJSON.encode(json, pretty: true) + "\n".utf8 : Array(text.utf8))
     }
 
-    private func reportMissing(_ reasons: [String]) throws {
+    func reportMissing(_ reasons: [String]) throws {
         guard !reasons.isEmpty else { return }
         Problems.print(line: "The result is incomplete:\n" + reasons.joined(separator: "\n"))
         throw ExitCode(1)

@@ -11,6 +11,7 @@ LOCAL_LIST = {"filter": {}, "window": {"offset": 0, "limit": 10_000, "is_local":
 # By command: its request, where that is neither empty nor the one argument as `id`.
 REQUESTS = {
     "alarms activated": lambda: {"activated": True},
+    "archive replay": lambda request: request,
     "banned add": lambda kind, who, time_span, reason=None: {
         "ban": {"kind": kind, "who": who, "reason": reason, "until": int(time.time()) + 1 + int(time_span[:-1])},
         "replace": True,

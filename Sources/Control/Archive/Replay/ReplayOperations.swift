@@ -1,5 +1,3 @@
-import Synchronization
-
 /// Replays the published messages that a query finds to exactly one target.
 package struct ReplayRequest: ControlMessage {
     package var query: ArchiveQuery
@@ -40,6 +38,21 @@ package struct ReplayRequest: ControlMessage {
     }
 }
 
+/// Continues a replay that was cancelled, has failed or was interrupted. The other members replace those of its request.
+package struct ResumeRequest: ControlMessage {
+    package var id: String
+    package var speed: Double?
+    package var rate: Double?
+    package var allowPartial: Bool?
+
+    package init(id: String, speed: Double? = nil, rate: Double? = nil, allowPartial: Bool? = nil) {
+        self.id = id
+        self.speed = speed
+        self.rate = rate
+        self.allowPartial = allowPartial
+    }
+}
+
 package struct JobRecord: ControlMessage {
     package enum State: String, ControlMessage, CaseIterable { case running, done, cancelled, failed }
 
@@ -59,10 +72,19 @@ package struct JobRecord: ControlMessage {
     package var cursor: String?
     package var error: String?
     package var notes: [String] = []
+    /// Such as `rule hourly`. A node of release 0.3.0 sends neither this nor the following.
+    package var target: String?
+    /// Milliseconds since 1970.
+    package var startedAt: Int64?
+    /// The time of the last message that it has read.
+    package var reached: Int64?
+    package var resumable: Bool?
+    /// Set for a stateful rule.
+    package var backfill: BackfillCounts?
 }
 
 package enum ReplayOperations {
-    static let all: [any AnyControlOperation] = [start, show, cancel, SubscriberPacer.here]
+    static let all: [any AnyControlOperation] = [start, show, list, cancel, resume, SubscriberPacer.here]
 
     package static let start = ControlOperation<ReplayRequest, JobRecord>.change(
         "archive.replay",
@@ -70,51 +92,32 @@ package enum ReplayOperations {
             ([$0.toTopic, $0.toAction, $0.toRule].compactMap { $0 } + ($0.dryRun == true ? ["dry run"] : [])).joined(
                 separator: " ")
         }
-    ) { plane, caller, request in try plane.jobs.start(ReplayJob(request, plane, caller)) }
+    ) { plane, _, request in try plane.jobs.start(request, plane) }
 
     package static let show = ControlOperation<Target, JobRecord>.query("jobs.show") { plane, _, job in
         try plane.jobs.job(job.id).record
     }
 
-    /// The job ends within a second or two.
+    package static let list = ControlOperation<Empty, [JobRecord]>.query("jobs.list") { plane, _, _ in
+        plane.jobs.records
+    }
+
+    /// On whichever node has the job. It leaves one that is running or done as it is.
+    package static let resume: ControlOperation<ResumeRequest, JobRecord> = .change("jobs.resume", audit: \.id) {
+        plane, caller, request in
+        let owner = try owner(of: request.id, plane, caller)
+        guard owner == plane.nodeName else { return try plane.run(resume, request, as: caller, on: owner) }
+        return try plane.jobs.resume(request, plane)
+    }
+
+    private static func owner(of id: String, _ plane: ControlPlane, _ caller: Caller) throws(ControlError) -> String {
+        guard !plane.jobs.records.contains(where: { $0.id == id }) else { return plane.nodeName }
+        return try plane.gather(show, Target(id: id), as: caller).requiringAnswer().answers[0].node
+    }
+
+    /// The job ends within a few seconds.
     package static let cancel = ControlOperation<Target, Done>.change("jobs.cancel", audit: \.id) { plane, _, job in
         try plane.jobs.job(job.id).cancel()
         return Done()
-    }
-}
-
-/// This node's running jobs and its latest finished ones. They end with the node.
-final class JobTable: Sendable {
-    private static let maxRunning = 4
-    private static let maxKept = 100
-
-    private let jobs = Mutex<[ReplayJob]>([])
-    private let workers = WorkerPool("replay", threads: maxRunning, queued: maxRunning)
-
-    func start(_ job: ReplayJob) throws(ControlError) -> JobRecord {
-        try jobs.withLock { jobs throws(ControlError) in
-            guard jobs.count(where: { $0.record.state == .running }) < Self.maxRunning else {
-                throw ControlError(
-                    .busy, "\(Self.maxRunning) replays are running on this node\nNext: wait for one, or cancel one")
-            }
-            try workers.submit { job.run() }
-            if jobs.count >= Self.maxKept, let oldest = jobs.firstIndex(where: { $0.record.state != .running }) {
-                jobs.remove(at: oldest)
-            }
-            jobs.append(job)
-        }
-        return job.record
-    }
-
-    func job(_ id: String) throws(ControlError) -> ReplayJob {
-        guard let job = jobs.withLock({ $0.first { $0.record.id == id } }) else {
-            throw ControlError(.notFound, "there is no job \"\(id)\"")
-        }
-        return job
-    }
-
-    func stop() {
-        for job in jobs.withLock({ exchange(&$0, with: []) }) { job.cancel() }
-        workers.stop()
     }
 }

@@ -17,13 +17,20 @@ struct ReplayTarget: Sendable {
         var failure: String?
         /// How many of the sent messages are redacted.
         var redacted = 0
+        /// Those that may have got rows.
+        var sinks: [SinkHandle] = []
     }
 
     private enum Kind {
         case topic(Template)
         case rule(id: String)
         case action(id: String)
+        /// The actions of a stateful rule.
+        case results(ruleID: String)
     }
+
+    private static let invalid = ControlError(
+        .rejected, "the target is disabled, was removed, writes to an archive, or has gained or lost state")
 
     private let kind: Kind
     private let keepsRetain: Bool
@@ -40,7 +47,7 @@ struct ReplayTarget: Sendable {
             guard let id = RuleObjectDocument.ruleIDs(forName: name).first(where: ids.contains) else {
                 throw ControlError(.notFound, "there is no rule \"\(name)\"")
             }
-            kind = .rule(id: id)
+            kind = MessageReplayer(plane.node).statefulRule(id) == nil ? .rule(id: id) : .results(ruleID: id)
         default: throw ControlError(.invalid, "a replay needs exactly one target: a topic, an action or a rule")
         }
         (keepsRetain, passesRules, node, runtime) = (
@@ -51,6 +58,20 @@ struct ReplayTarget: Sendable {
         }
         _ = try destination()
     }
+
+    /// Nil unless the target is a stateful rule.
+    var statefulRule: StatefulRule? {
+        if case .results(let id) = kind { MessageReplayer(node).statefulRule(id) } else { nil }
+    }
+
+    /// Whether subscribers get messages.
+    var publishes: Bool {
+        if case .topic = kind { return true }
+        return (try? destination()).map(MessageReplayer(node).republishes) ?? false
+    }
+
+    /// What a row of this size takes of ``room``: its body, a copy of the row, and headers.
+    static func queuedSize(of bytes: Int) -> Int { 3 * bytes + 1024 }
 
     /// In bytes.
     var room: Int {
@@ -71,15 +92,37 @@ struct ReplayTarget: Sendable {
         switch kind {
         case .topic: return passesRules ? .allRules : nil
         case .rule(let id): target = .rule(id: id)
+        case .results(let id): target = .actions(ruleID: id)
         case .action(let id): target = runtime.sink(id).map { .sink($0) }
         }
-        guard let target, MessageReplayer(node).isValid(target) else {
-            throw ControlError(.rejected, "the target is disabled, was removed, is an archive, or is a stateful rule")
-        }
+        guard let target, MessageReplayer(node).isValid(target) else { throw Self.invalid }
         return target
     }
 
-    func send(_ rows: [String], isDryRun: Bool, pacer: inout SubscriberPacer) throws -> Outcome {
+    // MARK: Results
+
+    /// Returns when the rows are committed.
+    func send(_ results: [ReplayedResult]) throws(ControlError) -> MessageReplayer.Receipt {
+        guard case .actions(let id) = try destination() else { throw Self.invalid }
+        guard !MessageReplayer(node).lacksActions(of: id) else {
+            throw ControlError(
+                .rejected, "the actions of the rule \(id) are disabled, or one cannot run on \(node.name)")
+        }
+        do { return try MessageReplayer(node).replay(results, toActionsOf: id) } catch { throw Self.error(error) }
+    }
+
+    private static func error(_ failure: MessageReplayer.Failure) -> ControlError {
+        switch failure {
+        case .invalidTarget: invalid
+        case .notCommitted: ControlError(.unavailable, "the last rows were not stored; see sluice ctl alarms list")
+        }
+    }
+
+    // MARK: Messages
+
+    /// Returns when the rows are committed.
+    /// - Parameter replay: the replay's number; nil for a dry run.
+    func send(_ rows: [String], as replay: UInt64?, pacer: inout SubscriberPacer) throws -> Outcome {
         let (injector, arena) = (MessageInjector(node), Arena())
         var (messages, refusals) = ([MessageReplayer.Original](), [String]())
         var redacted: [Bool] = []
@@ -96,17 +139,18 @@ struct ReplayTarget: Sendable {
                 refusals.append(error.message)
             }
         }
-        if case .topic = kind, !isDryRun, !messages.isEmpty {
+        if case .topic = kind, replay != nil, !messages.isEmpty {
             messages = Array(messages.prefix(try pacer.room(for: messages.map(\.draft))))
         }
-        var outcome = try deliver(messages, refusals, isDryRun: isDryRun)
+        var outcome = try deliver(messages, refusals, as: replay)
         outcome.redacted = redacted.prefix(outcome.handled).count { $0 }
         return outcome
     }
 
-    private func deliver(_ messages: [MessageReplayer.Original], _ refusals: [String], isDryRun: Bool) throws -> Outcome
+    private func deliver(_ messages: [MessageReplayer.Original], _ refusals: [String], as replay: UInt64?) throws
+        -> Outcome
     {
-        guard !isDryRun, !messages.isEmpty else {
+        guard let replay, !messages.isEmpty else {
             return Outcome(handled: messages.count + refusals.count, refusals: refusals)
         }
         var (outcome, accepted) = (Outcome(handled: messages.count, refusals: []), messages)
@@ -126,7 +170,10 @@ struct ReplayTarget: Sendable {
                 outcome.handled += 1
             }
         }
-        if let destination = try destination() { try MessageReplayer(node).replay(accepted, to: destination) }
+        guard let destination = try destination() else { return outcome }
+        do { outcome.sinks = try MessageReplayer(node).replay(accepted, to: destination, replay: replay).sinks } catch {
+            throw Self.error(error)
+        }
         return outcome
     }
 

@@ -28,6 +28,8 @@ struct SubscriberPacer {
 
     init(_ plane: ControlPlane) { self.plane = plane }
 
+    var totalDropped: Int { dropped.values.reduce(0, +) }
+
     /// - Returns: how many of the leading messages may be sent. The caller sends them.
     mutating func room(for drafts: [MessageInjector.Draft]) throws(ControlError) -> Int {
         let size = (drafts.map { $0.topic.utf8.count + $0.payload.count }.max() ?? 0) + 256

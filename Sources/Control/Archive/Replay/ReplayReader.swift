@@ -1,0 +1,66 @@
+import Archive
+
+/// Reads the rows of a period from all nodes in the order of their times, each event once.
+struct ReplayReader {
+    struct Page {
+        var matches: [ArchivePage.Match]
+        /// What the archive lacks.
+        var notes: [String]
+        var holes: [BackfillPeriod.Hole]
+    }
+
+    static let pageSize = 1000
+
+    private let search: ClusterSearch
+    private let allowsPartial: Bool
+    private var filter: ArchiveFilter
+    private let start: ArchivePosition?
+    private var after: ArchivePosition?
+    private var isAtEnd: Bool
+    private var hasRows: Bool
+    private var repeats = RepeatedEvents()
+
+    /// - Parameter start: the last row that is not wanted.
+    init(_ filter: ArchiveFilter, after start: ArchivePosition?, _ run: ReplayRun) {
+        // Only an administrator can start a replay.
+        search = ClusterSearch(plane: run.plane, caller: .local("replay"))
+        allowsPartial = run.progress.request.allowPartial == true
+        self.start = start
+        hasRows = start != nil
+        // From the beginning of its millisecond, since a second archive's row of an earlier message may follow it.
+        self.filter = filter.resumed(after: start, .oldest)
+        isAtEnd = self.filter.since ?? .min >= filter.until ?? .max
+    }
+
+    /// - Returns: nil at the end. A page may be empty.
+    mutating func next(limit: Int = pageSize) throws -> Page? {
+        guard !isAtEnd else { return nil }
+        let found = try search.page(.init(filter: filter, limit: limit, after: after))
+        let page = ArchivePage(merging: found.pages, limit: limit)
+        let gaps = found.absences + page.damage
+        guard found.missing.isEmpty && page.damage.isEmpty || allowsPartial else {
+            throw ControlError(
+                .unavailable, gaps.joined(separator: "\n") + "\nNext: resume later, or allow a partial replay")
+        }
+        (after, isAtEnd) = (page.next, page.next == nil)
+        let matches = page.matches.filter { match in
+            !repeats.isRepeat(match) && start.map { $0 < match.position } ?? true
+        }
+        if !matches.isEmpty { hasRows = true }
+        let warnings = found.coverage.adding(to: page.warnings, isEmpty: isAtEnd && !hasRows)
+        return Page(matches: matches, notes: gaps + warnings, holes: holes(in: found))
+    }
+
+    private func holes(in found: ArchivePages) -> [BackfillPeriod.Hole] {
+        // A search without a start is told of the archive's beginning only if it finds nothing.
+        let unrecorded =
+            found.coverage.gaps(isEmpty: false) + found.coverage.gaps(isEmpty: true).filter { $0.cause == .notStarted }
+        // These may last for the whole period, in which no alarm would fire.
+        let accepted: [CoverageGap.Cause] =
+            allowsPartial ? [.selective, .topicPartlyRecorded, .topicNotRecorded, .eventNotRecorded] : []
+        return found.gaps.map { .init(since: $0.since, until: $0.until.map { min($0, .max - 1) + 1 } ?? .max) }
+            + unrecorded.filter { !accepted.contains($0.cause) }.map {
+                .init(since: $0.since ?? .min, until: $0.until ?? .max)
+            }
+    }
+}

@@ -1,0 +1,52 @@
+"""Archives with a past, and replays through the admin socket."""
+
+import datetime
+import itertools
+import json
+import subprocess
+from typing import Any
+
+from .archive import folder
+from .broker import Sluice
+from .waiting import wait_for
+
+
+def message(number: int, time: int, topic: str, payload: Any) -> dict:
+    """A row of the archive."""
+    return {
+        "timestamp": time, "id": f"{time:016X}{number:016X}", "event": "message.publish", "clientid": "gateway",
+        "username": "", "peerhost": "127.0.0.1", "topic": topic, "qos": 1, "retain": False,
+        "payload": payload if isinstance(payload, str) else json.dumps(payload), "payload_encoding": "utf8",
+        "reason": "", "detail": "",
+    }  # fmt: skip
+
+
+def write_history(broker: Sluice, rows: list[dict], archive: str = "flow") -> None:
+    """Gives a node that has not started yet one finished file for each day of the rows."""
+
+    def day(row: dict) -> datetime.date:
+        return datetime.datetime.fromtimestamp(row["timestamp"] // 1000, datetime.UTC).date()
+
+    for number, (date, group) in enumerate(itertools.groupby(rows, day), 1):
+        directory = folder(broker, archive) / f"date={date}/node=sluice%40127.0.0.1"
+        directory.mkdir(parents=True)
+        lines = "".join(json.dumps(row, separators=(",", ":")) + "\n" for row in group)
+        path = directory / f"{date:%Y%m%d}T000000Z-{number:06}.jsonl.zst"
+        subprocess.run(["zstd", "-q", "-1", "-o", path], input=lines.encode(), check=True)
+
+
+def begin(broker: Sluice, query: dict | None = None, **request: Any) -> str:
+    """Starts a replay, and returns its id."""
+    texts = {key: str(value) for key, value in (query or {}).items()}
+    return broker.ask("archive replay", {"query": texts, **request})["id"]
+
+
+def job(broker: Sluice, identifier: str) -> dict:
+    return broker.ask("jobs show", identifier)
+
+
+def ended(broker: Sluice, identifier: str, state: str = "done") -> dict:
+    wait_for(lambda: job(broker, identifier)["state"] != "running", 60, lambda: str(job(broker, identifier)))
+    found = job(broker, identifier)
+    assert found["state"] == state, found
+    return found
