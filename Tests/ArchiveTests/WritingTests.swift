@@ -67,6 +67,34 @@ import Testing
         }
     }
 
+    @Test(arguments: [10, 300])
+    func `a copy of its first rows repairs a file that was damaged while it was open`(batch: Int) throws {
+        var random = SplitMix64(seed: 6)
+        let (origin, holder) = (try SampleArchive(), try SampleArchive(node: "n2@h"))
+        func copy(from source: SampleArchive, to target: SampleArchive) throws {
+            let listed = try #require(try source.store.files().first)
+            let transfer = CopyTransfer(listed, held: nil, reader: UnfinishedReader())
+            var progress = CopyTransfer.Progress.more
+            while progress == .more { progress = try transfer.step(CopyReceiver(target.store).receive) }
+            guard progress == .corrupt else { return }
+            source.store.noteDamage(of: listed)
+            try copy(from: source, to: target)
+        }
+        let events = SampleArchive.events(0..<900, &random)
+        let writer = try write(Array(events[..<600]), batch: batch, to: origin)
+        try copy(from: origin, to: holder)
+        try origin.append(Array(events[600...]), to: writer)
+        var bytes = try Data(contentsOf: url(origin))
+        bytes[100] ^= 1
+        try bytes.write(to: url(origin))
+        writer.seal()
+        try origin.finishSealed()
+        try copy(from: origin, to: holder)
+        try copy(from: holder, to: origin)
+        let found = try origin.search()
+        #expect(found.numbers.sorted() == Array(0..<900) && found.damage.isEmpty)
+    }
+
     @Test func `a plain open file of an earlier version is searched, copied and finished`() throws {
         let (archive, holder) = (try SampleArchive(), try SampleArchive(node: "n2@h"))
         let folder = archive.path + "/date=2027-01-15/node=n1%40h"

@@ -15,6 +15,7 @@ package final class CopyTransfer {
     package let listed: ListedFile
     private var offset: Int
     private let reader: UnfinishedReader
+    private var nextFrame: ChunkedFile.Mark?
     private let buffer = OutputBuffer()
 
     /// - Parameter held: what the receiver is believed to have.
@@ -29,7 +30,8 @@ package final class CopyTransfer {
     package func step(_ send: (CopyChunk) throws(ArchiveError) -> CopyChunk.Receipt) throws(ArchiveError) -> Progress {
         let isFinished = listed.file.form == .finished
         guard isFinished || offset < listed.entry.length else { return .done }
-        switch try send(isFinished ? bytes() : lines()) {
+        guard let chunk = isFinished ? try bytes() : try lines() else { return .corrupt }
+        switch try send(chunk) {
         case .complete: return .done
         case .corrupt: return .corrupt
         case .continueAt(let next):
@@ -47,8 +49,10 @@ package final class CopyTransfer {
             range: offset..<offset + buffer.count, size: try file.size(), data: ArraySlice(buffer.bytes))
     }
 
-    private func lines() throws(ArchiveError) -> CopyChunk {
-        let end = try reader.read(offset..<listed.entry.length, of: listed.file, into: buffer)
+    /// Nil if the file is damaged at the offset.
+    private func lines() throws(ArchiveError) -> CopyChunk? {
+        let end = try reader.read(offset..<listed.entry.length, of: listed.file, nextFrame: &nextFrame, into: buffer)
+        guard end > offset else { return nil }
         return CopyChunk(
             name: listed.file.name, kind: .lines, range: offset..<end, size: 0, data: ArraySlice(buffer.bytes))
     }
@@ -91,6 +95,10 @@ package struct CopyReceiver {
         if chunk.kind != .damaged, try !Self.isIntact(file.path) {
             try Folder.remove(file: file.path)
             return .corrupt
+        }
+        if chunk.kind == .damaged, try PartialCopy.finish(target, takingRestOf: file) {
+            try Folder.remove(file: file.path)
+            return .complete
         }
         try file.sync()
         try Folder.rename(file.path, to: target.path)

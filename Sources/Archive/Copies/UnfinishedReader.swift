@@ -11,20 +11,27 @@ package final class UnfinishedReader {
     package init() {}
 
     /// Replaces the output with about one chunk of frames.
-    /// - Parameter wanted: in the bytes of the lines.
-    /// - Returns: where the frames' lines end.
-    func read(_ wanted: Range<Int>, of file: ArchiveFile, into output: OutputBuffer) throws(ArchiveError) -> Int {
+    /// - Parameters:
+    ///   - wanted: in the bytes of the lines.
+    ///   - nextFrame: where a transfer's last read has ended, which may be within a chunk.
+    /// - Returns: where the frames' lines end; the start of `wanted` if the file is damaged there.
+    func read(_ wanted: Range<Int>, of file: ArchiveFile, nextFrame: inout ChunkedFile.Mark?, into output: OutputBuffer)
+        throws(ArchiveError) -> Int
+    {
         let handle = try FileHandle(file.path)
         output.removeAll()
-        guard try !ChunkedFile.isPlain(handle) else { return try compress(wanted, ofPlain: handle, into: output) }
+        guard try !file.isPlain(handle) else { return try compress(wanted, ofPlain: handle, into: output) }
         var mark = try nearestMark(before: wanted.lowerBound, of: file.name, in: handle)
-        var position = mark.length
-        try FrameScanner.forEachFrame(in: handle, from: mark.offset) { offset, frame throws(ArchiveError) in
+        let start = nextFrame.flatMap { $0.length == wanted.lowerBound ? $0 : nil } ?? mark
+        var position = start.length
+        try FrameScanner.forEachFrame(in: handle, from: start.offset) { offset, frame throws(ArchiveError) in
             if let length = ChunkedFile.length(inTrailer: frame) {
                 mark = ChunkedFile.Mark(offset: offset + frame.count, length: length)
             }
-            let content = position..<position + (try ZstdDecompressor.contentSize(frame))
+            guard let size = try? ZstdDecompressor.contentSize(frame) else { return false }
+            let content = position..<position + size
             position = content.upperBound
+            nextFrame = ChunkedFile.Mark(offset: offset + frame.count, length: position)
             guard content.overlaps(wanted) else { return position < wanted.upperBound }
             try append(content.clamped(to: wanted), of: frame, at: content, to: output)
             return output.count < CopyChunk.targetBytes && position < wanted.upperBound

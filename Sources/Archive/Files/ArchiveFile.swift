@@ -34,6 +34,12 @@ package struct ArchiveFile: Sendable {
         }
     }
 
+    /// See ``ChunkedFile/isPlain(_:)``. A copy never is.
+    func isPlain(_ handle: FileHandle) throws(ArchiveError) -> Bool {
+        guard form == .open else { return false }
+        return try ChunkedFile.isPlain(handle)
+    }
+
     func hiddenPath(_ suffix: String) -> String { "\(folder)/.\(name.stem).\(suffix)" }
 
     /// Deletes all its forms and markers, the finished form last, and its folders if that leaves them empty.

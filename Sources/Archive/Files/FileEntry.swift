@@ -55,7 +55,7 @@ package struct FileEntry: Sendable, Hashable, Codable {
         // The size is read first: the checkpoint names a file before it has a row.
         let size = try handle.size()
         let limit = min(size, (file.form == .open ? Checkpoint.committedSize(of: file) : nil) ?? size)
-        return try ChunkedFile.isPlain(handle) ? limit : ChunkedFile.end(of: handle, limit: limit).length
+        return try file.isPlain(handle) ? limit : ChunkedFile.end(of: handle, limit: limit).length
     }
 
     mutating func adopt(_ footer: FileIndex.Footer) {

@@ -43,10 +43,12 @@ enum ChunkedFile {
         return fields.next(UInt32.self) == checksum(Bytes(rebasing: bytes[8..<16])) ? Int(length) : nil
     }
 
-    static func containsTrailer(_ bytes: Bytes) -> Bool {
-        bytes.indices.contains {
-            bytes[$0] == UInt8(truncatingIfNeeded: magic)
-                && length(inTrailer: Bytes(rebasing: bytes[$0...].prefix(trailerBytes))) != nil
+    /// The ends of all chunks, also after damage.
+    static func marks(in bytes: Bytes) -> [Mark] {
+        bytes.indices.lazy.filter { bytes[$0] == UInt8(truncatingIfNeeded: magic) }.compactMap { start in
+            length(inTrailer: Bytes(rebasing: bytes[start...].prefix(trailerBytes))).map {
+                Mark(offset: start + trailerBytes, length: $0)
+            }
         }
     }
 

@@ -25,8 +25,9 @@ enum FrameScanner {
         let rest = OutputBuffer()
         defer { withExtendedLifetime(rest) {} }
         try file.read(file.size() - end, at: end, into: rest)
-        // A crash while an open file is finished leaves the start of its counts or index, which zstd skips.
-        return (isCopy || rest.bytes.first.map { $0 & 0xF0 } == 0x50) && !ChunkedFile.containsTrailer(rest.bytes)
+        // A crash while an open file is finished leaves a part of its counts or index, which zstd skips, or zeros.
+        let isTornIndex = rest.bytes.first.map { $0 & 0xF0 } == 0x50 || rest.bytes.prefix(512).allSatisfy { $0 == 0 }
+        return (isCopy || isTornIndex) && ChunkedFile.marks(in: rest.bytes).isEmpty
     }
 
     /// - Returns: false if it has stopped at damage.
@@ -73,7 +74,7 @@ enum FrameScanner {
         let buffer = OutputBuffer()
         defer { withExtendedLifetime(buffer) {} }
         var offset = start
-        var wanted = 1 << 20
+        var wanted = 256 << 10
         repeat {
             try file.read(wanted, at: offset, into: buffer)
             let isAtEnd = buffer.count < wanted

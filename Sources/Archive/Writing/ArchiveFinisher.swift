@@ -42,7 +42,7 @@ package enum ArchiveFinisher {
 
     private static func rewrite(_ file: ArchiveFile) throws(ArchiveError) {
         let source = try FileHandle(file.path)
-        let isPlain = try ChunkedFile.isPlain(source)
+        let isPlain = try file.isPlain(source)
         let target = try FileHandle(file.temporaryPath, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
         let encoder = try FrameEncoder(FileIndexer(file.name.series))
         var written = 0
@@ -61,7 +61,7 @@ package enum ArchiveFinisher {
         if isPlain {
             try FrameScanner.forEachRun(inPlain: source, from: 0, add)
         } else if try !FrameScanner.forEachRun(inChunked: source, isCopy: file.form == .partial, add) {
-            // Without an index it counts as damaged: searches read its intact frames and say so, and a copy replaces it.
+            // Without an index it counts as damaged: searches read its intact frames and say so, and a copy can repair it.
             try Folder.remove(file: file.temporaryPath)
             try Folder.rename(file.path, to: file.path(as: .finished))
             return try FileHandle(file.folder).sync()
