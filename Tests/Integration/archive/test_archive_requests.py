@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from support.api import shared_cluster
+from support.api import serve, shared_cluster
 from support.archive import command
-from support.broker import to_yaml
+from support.broker import free_port, to_yaml
 from support.http_receiver import FaultyReceiver
 from support.mqtt import Client
 from support.waiting import wait_for
@@ -77,6 +77,19 @@ def test_an_action_whose_topics_are_not_archived_says_so(nodes):
         assert len(found["data"]) == (3 if extent == "some" else 0)
     result = command(nodes[0], "ctl", "sinks", "requests", "unseen")
     assert "Nothing is recorded for this sink: no archive has all messages of other/#." in result.stderr
+
+
+def test_a_period_in_which_the_action_s_topics_were_not_archived_is_named(sluice):
+    def rules(trigger):
+        webhooks = {"shop": {"trigger": "orders/#", "url": f"http://127.0.0.1:{free_port()}/"}}
+        return to_yaml({"version": 1, "archive": {"flow": {"trigger": trigger}}, "webhooks": webhooks}) + "\n"
+
+    node = serve(sluice, rules={"rules.yaml": rules("other/#")})
+    node.api.publish("other/1", "recorded")
+    node.write_rules("rules.yaml", rules("#"))
+    wait_for(lambda: node.api.get(PATH)["recording"]["extent"] == "all")
+    gaps = node.api.get(PATH)["meta"]["coverage"]
+    assert [(gap["cause"], gap["topic"], "until" in gap) for gap in gaps] == [("topic_not_recorded", "orders/#", True)]
 
 
 def test_the_command_lists_requests_and_continues(nodes):

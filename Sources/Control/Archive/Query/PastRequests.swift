@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import Dispatcher
+import RuleEngine
 import Sinks
 
 /// Searches the archives' trace records for the final outcomes of an action's rows. [ADR-0038]
@@ -72,9 +73,15 @@ package enum PastRequests {
         var query = ArchiveQuery()
         (query.since, query.until, query.timezone) = (wanted.since, wanted.until, wanted.timezone)
         (query.limit, query.cursor, query.order) = (wanted.limit, wanted.cursor, .newest)
-        var result = try query.run(now: plane.node.runtime.read().wall) { try page($0, filter, plane, caller) }
+        let (recording, sources) = recording(of: sink, plane)
+        var result = try query.run(now: plane.node.runtime.read().wall) { request in
+            var request = request
+            // They select no records; they are what the answer's coverage is about.
+            request.filter.sources = sources
+            return try page(request, filter, plane, caller)
+        }
         let requests = try exchange(&result.rows, with: []).compactMap(request)
-        return Found(requests: requests, recording: recording(of: sink, plane), search: result)
+        return Found(requests: requests, recording: recording, search: result)
     }.slow
 
     private static func page(
@@ -125,14 +132,21 @@ package enum PastRequests {
 
     // MARK: What is recorded
 
-    private static func recording(of sink: SinkDescription, _ plane: ControlPlane) -> Recording {
+    /// - Returns: also the part of the action's topics that is archived, which may not have been so for the whole period.
+    private static func recording(of sink: SinkDescription, _ plane: ControlPlane) -> (
+        Recording, ArchiveFilter.Sources?
+    ) {
         let archived = plane.rules.active.sinkDescriptions
             .filter { $0.type == ArchiveSink.typeName && $0.isEnabled && !$0.isInDisabledRule }
             .flatMap(\.topics).filter { !$0.hasPrefix("$events/") }
         let lacking = sink.topics.filter { !TopicFilters.cover(archived, $0) }
-        let hasAny = sink.topics.contains { topic in archived.contains { TopicFilters.intersection($0, topic) != nil } }
+        let common = Set(sink.topics.flatMap { topic in archived.compactMap { TopicFilters.intersection($0, topic) } })
+        let sources = common.filter { $0.hasPrefix(RuleTopic.sourcePrefix) }
         // The topics of a statement with variables are not known.
-        let isNone = archived.isEmpty || !hasAny && !sink.topics.isEmpty
-        return Recording(extent: isNone ? .none : lacking.isEmpty ? .all : .some, topics: lacking)
+        let isNone = archived.isEmpty || common.isEmpty && !sink.topics.isEmpty
+        return (
+            Recording(extent: isNone ? .none : lacking.isEmpty ? .all : .some, topics: lacking),
+            common.isEmpty ? nil : .init(filters: common.subtracting(sources).sorted(), events: sources.sorted())
+        )
     }
 }
