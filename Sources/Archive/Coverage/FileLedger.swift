@@ -45,7 +45,8 @@ package struct FileLedger: Sendable, Hashable, Codable {
                 : Run(first: number, last: number, earliest: entry.earliest, latest: entry.latest)
             if number > runs.last?.last ?? 0 {
                 if entry.rows ?? entry.length > 0 {
-                    append(run, hasPredecessor: files.contains { $0.name.number == runs.last.map { Int($0.last) } })
+                    let previous = runs.last.map { Int($0.last) }
+                    append(run, hasPredecessor: files.contains { $0.name.number == previous })
                 }
             } else if entry.rows != nil,
                 let index = runs.suffix(8).lastIndex(where: { $0.first == $0.last && $0.has(entry.name) })
