@@ -106,6 +106,21 @@ def test_a_trace_follows_a_message_into_its_windows(nodes, tab):
     nodes[0].api.delete(f"rules/{name}")
 
 
+def test_a_trace_explains_a_waiting_and_a_retained_message(nodes, tab):
+    topic = unique("fated")
+    with Client(nodes[1].port, unique()) as publisher:
+        publisher.publish(f"$delayed/3600/{topic}", "later", qos=1)
+        publisher.publish(topic, "kept", qos=1, retain=True)
+        [waiting] = [each for each in nodes[1].ask("delayed list") if each["topic"] == topic]
+        stages = tab.main.locator(".timeline > li")
+        tab.go("messages", waiting["msgid"])
+        expect(stages).to_contain_text(["It is waiting to be published.", *["It has not been published."] * 3])
+        tab.go("messages", archived(nodes[0].api, topic)[0]["id"])
+        expect(stages.last).to_contain_text("New subscriptions get it.")
+        publisher.publish(topic, "", qos=1, retain=True)
+    nodes[1].ask("delayed delete", topic)
+
+
 def test_the_search_box_leads_to_a_topic(nodes, tab):
     topic = unique("boxed/topic")
     publish(nodes[0], topic, ["needle"])

@@ -223,3 +223,37 @@ def test_a_message_without_records_is_evaluated_again_and_says_so(sluice, client
     story = trace(broker.start(), identifiers(broker)[0])
     assert (story["recorded"], ("rule", "r", "passed") in steps(story)) == (False, True)
     assert any("evaluated again" in note for note in story["notes"])
+
+
+def test_a_crash_is_named_without_recorded_deliveries_and_so_is_the_lack_of_events(sluice, client):
+    broker = sluice(rules=archives(flow={"trigger": "t/1"}, bare={"trigger": "t/2", "events": False}))
+    subscriber, publisher = client(broker, "absent", clean=False), client(broker)
+    subscriber.subscribe("t/1")
+    subscriber.disconnect()
+    for topic, qos in ("t/1", 0), ("t/2", 1):
+        publisher.publish(topic, "x", qos=qos)
+    [queued], [bare] = identifiers(broker), identifiers(broker, "t/2")
+
+    def causes(identifier):
+        found = broker.ask("trace message", identifier)["steps"]
+        return [(step["subject"], step["cause"]) for step in found if step["outcome"] == "not recorded"]
+
+    assert (causes(queued), causes(bare)) == ([], [("", "no_drops")])
+    broker.kill()
+    broker.start()
+    assert causes(queued) == [("absent", "restart")]
+    client(broker, "absent", clean=False).nothing_came("marker")
+    assert causes(queued) == [("", "restart")]
+    assert "may have been lost" in command(broker, "trace", "message", queued).stdout
+
+
+def test_a_waiting_message_says_until_when_and_an_archive_of_everything_has_a_refused_delay(sluice, client):
+    broker = sluice(rules=archives(flow={}))
+    publisher = client(broker)
+    for topic in ("$delayed/soon/t/1", "$delayed/86400/t/1"):
+        publisher.publish(topic, "x", qos=1)
+    [waiting] = broker.ask("delayed list")
+    text = command(broker, "trace", "message", waiting["msgid"], "--timezone", "UTC").stdout
+    assert f"delayed until {waiting['expected_at'][:10]}" in text and "on t/1" in text and "Note" not in text
+    [refused] = query(broker, "--event", "message.dropped")
+    assert (refused["topic"], refused["reason"]) == ("$delayed/soon/t/1", "topic_refused")

@@ -1,0 +1,1 @@
+"""Messages with every fate that the broker knows, and what their traces must say."""
