@@ -13,7 +13,7 @@ struct SubscriberSteps {
         var isConsumed = false
     }
 
-    let rows: TraceSearch.Rows
+    var rows: TraceSearch.Rows
     /// The sessions that have it queued or in flight.
     let holders: [Step]
     let presences: [MessagePresence]

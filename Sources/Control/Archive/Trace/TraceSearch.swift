@@ -24,6 +24,11 @@ enum TraceSearch {
         return Rows(messages: messages, arrivalJSON: arrival.map { lines[$0] }, isComplete: isComplete)
     }
 
+    static func hasRows(of id: String, _ plane: ControlPlane) throws -> Bool {
+        var scratch = MessageTrace(id: id)
+        return try !archived(.rows, &scratch, plane).lines.isEmpty
+    }
+
     static func records(_ trace: inout MessageTrace, _ plane: ControlPlane) throws -> [ArchivedRecord] {
         try archived(.trace, &trace, plane).lines.map {
             try ControlJSON.decode(ArchivedRecord.self, from: Array($0.utf8))
