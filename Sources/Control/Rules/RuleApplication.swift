@@ -1,4 +1,3 @@
-import Archive
 import Cluster
 import ConfigSchema
 import RuleFiles
@@ -62,10 +61,9 @@ struct RuleApplication {
     private static func copyWarnings(_ definition: RuleSetDefinition, given: Set<String>, in state: MetaState)
         -> [String]
     {
-        definition.actions.filter { $0.type == ArchiveSink.typeName && given.contains($0.origin.file) }.compactMap {
-            action in
-            ArchiveSink.copies(of: action.configuration)
-                .flatMap { CopyCount.warning(archive: action.name, copies: $0, voters: state.plannedVoters) }
+        let archives = definition.actions.filter { $0.type == ArchiveSink.typeName && given.contains($0.origin.file) }
+        return archives.compactMap { action in
+            ArchiveSink.warning(aboutCopiesOf: action.configuration, voters: state.plannedVoters)
                 .map { "\(action.origin): warning: \($0)" }
         }
     }

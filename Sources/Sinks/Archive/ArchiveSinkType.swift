@@ -124,8 +124,13 @@ struct ArchiveSinkType: SinkType {
 }
 
 extension ArchiveSink {
-    /// The `copies` that an archive action sets.
-    package static func copies(of action: SinkConfiguration) -> Int? { action.values[ArchiveSinkType.Fields.copies] }
+    /// Nil unless the action sets `copies` that survive fewer lost cores than the quorum of so many voters.
+    package static func warning(aboutCopiesOf action: SinkConfiguration, voters: Int) -> String? {
+        let archive = action.values[ArchiveSinkType.Fields.folder] ?? action.name
+        return action.values[ArchiveSinkType.Fields.copies].flatMap {
+            CopyCount.warning(archive: archive, copies: $0, voters: voters)
+        }
+    }
 }
 
 private final class ArchiveRenderer: RowRenderer {
