@@ -25,7 +25,7 @@ package struct ArchiveSearch {
     package func page(
         after: ArchivePosition?, limit: Int, order: ArchiveOrder = .oldest
     ) throws(ArchiveError) -> ArchivePage {
-        let deadline = ContinuousClock.now + budget
+        var deadline = ContinuousClock.now + budget
         let filter = filter.resumed(after: after, order)
         let reader = try FrameReader(filter, sources, hidesPayloads: hidesPayloads)
         let opener = reader.files
@@ -38,7 +38,12 @@ package struct ArchiveSearch {
                 break
             }
             firstRank = firstRank ?? rank
-            guard let (frame, file) = queue.advance() else { continue }
+            let failures = opener.failedObjects.count
+            guard let (frame, file) = queue.advance() else {
+                // Each page of its day tries an unreadable object again, and must still get ahead.
+                if opener.failedObjects.count > failures, rank <= start { deadline = .now + budget }
+                continue
+            }
             let end = opener.page.next
             bytes += reader.scan(frame, of: file) { time, row in
                 guard after?.time == time || end?.time == time else {

@@ -22,7 +22,7 @@ final class FileOpener {
     /// By archive. After a failure of the whole bucket, its other objects are not tried.
     private var storages: [String: Result<any ObjectStorage, ArchiveError>] = [:]
     private var objects: [RemoteObject] = []
-    private var failedObjects: Set<ArchiveFileName> = []
+    private(set) var failedObjects: Set<ArchiveFileName> = []
 
     init(_ sources: SearchSources) { self.sources = sources }
 

@@ -18,12 +18,21 @@ final class BucketHealth: Sendable {
         var hasTimedOut: Bool { !slowKeys.isEmpty }
     }
 
-    /// How long a streak lasts after its last failure.
+    /// An object that retries have not reached.
+    struct FailedObject {
+        let reason: String
+        let wasSlow: Bool
+        fileprivate let endsAt: ContinuousClock.Instant
+    }
+
+    /// How long a streak lasts after its last failure, and how long a failed object is remembered.
     private static let memory = Duration.seconds(10)
     private static let maxFailedObjects = 10
     private static let maxSlowObjects = 2
 
     private let state = Mutex(Streak())
+    /// By key. Each page of a query asks for such an object again, between requests that succeed.
+    private let objects = Mutex<[String: FailedObject]>([:])
 
     /// Read it before a request, which may take longer than a streak lasts.
     var streak: Streak {
@@ -33,14 +42,27 @@ final class BucketHealth: Sendable {
         }
     }
 
+    func recentFailure(of key: String) -> FailedObject? {
+        objects.withLock { $0[key] }.flatMap { .now <= $0.endsAt ? $0 : nil }
+    }
+
     /// Also for an answer that refuses the request.
-    func noteAnswer() { state.withLock { $0 = Streak() } }
+    func noteAnswer(for key: String?) {
+        state.withLock { $0 = Streak() }
+        if let key { objects.withLock { $0[key] = nil } }
+    }
 
     /// For a request whose retries have ended.
     /// - Parameter key: nil if the failure is not an object's.
     /// - Returns: whether the bucket counts as down.
     func noteFailure(of key: String?, reason: String, wasSlow: Bool) -> Bool {
-        state.withLock { streak in
+        if let key {
+            objects.withLock { objects in
+                objects = objects.filter { .now <= $0.value.endsAt }
+                objects[key] = FailedObject(reason: reason, wasSlow: wasSlow, endsAt: .now + Self.memory)
+            }
+        }
+        return state.withLock { streak in
             streak.count += 1
             streak.endsAt = .now + Self.memory
             if let key, streak.keys.count < Self.maxFailedObjects { streak.keys.insert(key) }
