@@ -151,6 +151,23 @@ final class CoverageKeeper: Sendable {
         return CoverageGap(.queued, since: since, until: nil, count: rows, detail: reason)
     }
 
+    /// The dead letters that the removal of its actions has made.
+    private func removedRows(of record: CoverageRecord) -> Int {
+        var filter = DeadLetterFilter()
+        filter.sinks = Set(record.actions)
+        filter.exactCause = DeadLetter.removedCause
+        var rows = 0
+        do {
+            try rules.runtime.queues.deadLetters.forEachPage(matching: filter) { page in
+                rows += page.count
+                return !state.withLock { $0.isStopped }
+            }
+        } catch {
+            logger.warning("Cannot count a removed archive's queued rows.", metadata: ["error": "\(error)"])
+        }
+        return rows
+    }
+
     private func review(_ record: CoverageRecord) {
         let time = now
         let backlog = backlog(of: record)
@@ -159,7 +176,12 @@ final class CoverageKeeper: Sendable {
         if let queues = state.withLock({ $0.draining[record.archive] }) {
             guard sinks.isEmpty else { return }
             state.withLock { $0.draining[record.archive] = nil }
-            if case let rows = queues.reduce(0, { $0 + $1.localSize.rows }), rows > 0 {
+            // An action that was removed while the node was stopped has had no queue in this run.
+            let rows =
+                queues.isEmpty
+                ? removedRows(of: record)
+                : queues.filter(\.isRemoved).reduce(0) { $0 + $1.localSize.rows }
+            if rows > 0 {
                 let until = record.periods.last?.since ?? time
                 book.note(CoverageGap(.unwritten, since: nil, until: until + 1, count: rows), of: record.archive)
             }

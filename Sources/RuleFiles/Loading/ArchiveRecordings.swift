@@ -55,6 +55,8 @@ extension RuleDefinition {
         let filters = gate ?? state?.settings.filters
         let all = [
             ("WHERE", !isEntry && steps.contains(.condition)),
+            // It fails for a payload that is not JSON.
+            ("a path into the payload", !steps.contains(.condition) && !compiled.paths.isEmpty),
             ("FOREACH", steps.contains(.element)),
             ("sample", filters?.sample ?? 1 < 1),
             ("on_change", filters?.onChange != nil),
