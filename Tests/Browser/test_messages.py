@@ -173,3 +173,17 @@ def test_a_new_node_has_empty_screens_and_gets_an_archive(lone_node, open_tab):
     tab.allow_status(404)  # a poll may follow the deletion
     tab.submit("Delete", {}, "Delete")
     tab.shows("Messages are not archived")
+
+
+def test_a_search_and_a_trace_say_when_the_archive_was_disabled(lone_node, open_tab):
+    entry = "archive: {flow: {enable: %s}}\n"
+    for is_enabled, payload in (("true", "before"), ("false", "lost"), ("true", "after")):
+        lone_node.write_rules("archive.yaml", entry % is_enabled)
+        lone_node.ask("rules reload")
+        publish(lone_node, "t", [payload])
+    [gap] = lone_node.api.get("archive/coverage")["coverage"]
+    tab = open_tab(lone_node)
+    for place in (("messages",), ("messages", f"{gap['since']:016X}{'7' * 16}")):
+        tab.go(*place)
+        tab.shows("The archive {archive} was disabled and recorded nothing.", archive="flow")
+        expect(tab.main).not_to_contain_text(gap["message"])

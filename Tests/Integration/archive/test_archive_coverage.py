@@ -47,7 +47,10 @@ def unknown_id(milliseconds: str) -> str:
 
 
 def test_topics_and_events_that_are_not_recorded(sluice, client):
-    entries = {"flow": {"trigger": ["t/+", "t/+/+/#"], "deliveries": "t/1"}, "more": {**FLOW, "trigger": ["t", "t/+/+"]}}
+    entries = {
+        "flow": {"trigger": ["t/+", "t/+/+/#"], "deliveries": "t/1"},
+        "more": {**FLOW, "trigger": ["t", "t/+/+"]},
+    }
     broker = serve(sluice, rules=archives(**entries))
     client(broker).publish("t/1", "kept", qos=1)
     for covered in ({}, {"since": "1h"}, {"topic": "t/#"}, {"topic": "t/silent"}, {"events": ["client.disconnected"]}):
@@ -116,16 +119,24 @@ def test_periods_outlast_restarts_and_are_known_to_a_copy_of_the_folder(sluice, 
     broker.start()
     for cause, period in periods:
         page = broker.api.post("archive/query", {"topic": "t/1", **period})
-        assert (len(page["data"]), [gap["cause"] for gap in page["meta"]["coverage"]]) == ((0, [cause]) if cause else (1, []))
+        assert (len(page["data"]), [gap["cause"] for gap in page["meta"]["coverage"]]) == (
+            (0, [cause]) if cause else (1, [])
+        )
     assert gaps(broker, topic="t/1", **stopped) == []
-    assert [gap["cause"] for gap in broker.api.get("archive/coverage")["coverage"]] == ["disabled", "removed", "disabled"]
+    assert [gap["cause"] for gap in broker.api.get("archive/coverage")["coverage"]] == [
+        "disabled",
+        "removed",
+        "disabled",
+    ]
 
     disabled = periods[1][1]
     sentence = "the archive flow was disabled and recorded nothing from 20"
     words = ("--since", disabled["since"], "--until", disabled["until"])
     copy = shutil.copytree(folder(broker), tmp_path / "flow")
     for source in (broker, copy):
-        assert [remark.startswith(sentence) for remark in remarks(source, "archive", "query", "--topic", "t/1", *words)] == [True]
+        assert [
+            remark.startswith(sentence) for remark in remarks(source, "archive", "query", "--topic", "t/1", *words)
+        ] == [True]
         assert sentence in command(source, "trace", "client", "nobody", *words, check=False).stderr
         assert sentence in command(source, "archive", "ls").stderr
     result = command(broker, "trace", "message", unknown_id(disabled["since"]), check=False)
@@ -227,14 +238,22 @@ def test_rows_in_memory_at_a_stop_or_a_crash(sluice, client, config):
     assert (causes(broker, **period), causes(broker, since=moment(), topic="t/1")) == (["crashed"], [])
 
 
-def test_rows_that_are_queued_when_their_archive_is_removed(sluice, client):
+@pytest.mark.parametrize("is_running", [True, False], ids=["by a reload", "during a stop"])
+def test_rows_that_are_queued_when_their_archive_is_removed(sluice, client, is_running):
     broker = serve(sluice, rules=archives(flow=FLOW))
     broker.ctl("sinks", "pause", "flow")
     since = moment()
     client(broker).publish_all("t/1", ["x"] * 3, qos=1)
     period = {"since": since, "until": moment(), "topic": "t/1"}
-    edit(broker)
-    wait_for(lambda: [(gap["cause"], gap["count"]) for gap in gaps(broker, **period)] == [("unwritten", 3)], deadline=20)
+    if is_running:
+        edit(broker)
+    else:
+        broker.kill()
+        broker.write_rules("archive.yaml", "version: 1\n")
+        broker.start()
+    wait_for(
+        lambda: [(gap["cause"], gap["count"]) for gap in gaps(broker, **period)] == [("unwritten", 3)], deadline=20
+    )
 
 
 def write_files(broker, publisher, count: int) -> list[dict]:
@@ -291,7 +310,9 @@ def test_a_cluster_names_the_node_of_a_gap_also_while_it_is_down(cluster, client
 
     # A copy makes up for a deleted file.
     second.ask("archive rotate")
-    wait_for(lambda: finished_files(first.data / "archive-copies/flow") + finished_files(third.data / "archive-copies/flow"))
+    wait_for(
+        lambda: finished_files(first.data / "archive-copies/flow") + finished_files(third.data / "archive-copies/flow")
+    )
     finished_files(folder(second))[0].unlink()
     assert (len(query(first)), gaps(first)) == (3, [])
 
@@ -302,7 +323,9 @@ def test_a_cluster_names_the_node_of_a_gap_also_while_it_is_down(cluster, client
     period = {"since": since, "until": moment(), "topic": "t/1"}
     first.ctl("rules", "enable", "flow")
     wait_for(lambda: [entry["state"] for entry in first.api.get("archive/coverage")["archives"]] == ["recording"])
-    assert [[(gap["cause"], gap.get("nodes")) for gap in gaps(node, **period)] for node in nodes] == [[("disabled", None)]] * 3
+    assert [[(gap["cause"], gap.get("nodes")) for gap in gaps(node, **period)] for node in nodes] == [
+        [("disabled", None)]
+    ] * 3
 
     since = moment()
     publishers[2].publish("t/1", "x" * 20_000, qos=1)
