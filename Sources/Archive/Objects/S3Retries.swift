@@ -38,23 +38,26 @@ final class S3Retries {
     {
         let streak = health.streak
         if let outage = streak.outage { throw ArchiveError(ofBucket: outage) }
+        let earlier = key.flatMap(health.recentFailure)
+        if let earlier, earlier.wasSlow { throw ArchiveError(earlier.reason) }
         var wasSlow = false
         var delayed = Duration.zero
         for number in 1... {
             let start = ContinuousClock.now
             do throws(S3Failure) {
                 let value = try attempt(wasSlow || streak.hasTimedOut)
-                health.noteAnswer()
+                health.noteAnswer(for: key)
                 return value
             } catch {
                 guard error.kind == .transient || error.kind == .unreachable else {
-                    health.noteAnswer()
+                    health.noteAnswer(for: key)
                     throw error.error
                 }
                 let isSlow = error.isTimeout || .now - start >= Self.slowAttempt
                 let mayWaitAgain = policy.retriesTimeout && !wasSlow && !streak.hasTimedOut && error.kind == .transient
                 wasSlow = wasSlow || isSlow
-                let maxAttempts = streak.isFailing ? 2 : error.kind == .unreachable ? 3 : policy.maxAttempts
+                let maxAttempts =
+                    streak.isFailing || earlier != nil ? 2 : error.kind == .unreachable ? 3 : policy.maxAttempts
                 let delay = max(
                     error.retryAfter ?? .zero, Self.firstDelay * (1 << (number - 1)) * Double.random(in: 0.75...1))
                 let isInTime = delayed + delay <= Self.maxDelay.request && totalDelay + delay <= Self.maxDelay.client

@@ -147,8 +147,19 @@ def test_an_unreadable_object_is_named_and_hides_no_other(sluice, client, s3):
     assert (found, code) == ([number for number in range(14) if number not in (0, 5)], 1)
     assert f"{keys[0]} cannot be read: HTTP 403 AccessDenied; check the permissions" in errors
     assert f"{keys[5]} cannot be read: HTTP 500 InternalError" in errors
+    assert s3.requests.count(("GET", keys[5])) <= 11
     s3.fault = lambda request, key: None
     assert len(query(broker)) == 14
+
+
+def test_a_silent_object_is_waited_for_once(sluice, client, s3):
+    broker = offloaded(sluice, client, s3, 4, connector={"transport_options": {"request_timeout": "1s"}})
+    silent = row_keys(s3)[1]
+    s3.fault = lambda request, key: "silence" if key == silent else None
+    s3.requests.clear()
+    found, code, errors = search(broker)
+    assert (found, code, s3.requests.count(("GET", silent))) == ([0, 2, 3], 1, 2)
+    assert f"{silent} cannot be read" in errors
 
 
 def test_a_silent_bucket_does_not_cost_a_timeout_for_each_object(sluice, client, s3):
