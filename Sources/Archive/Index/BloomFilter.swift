@@ -11,7 +11,7 @@ enum BloomFilter {
     static func key(id: Bytes) -> UInt64 { hash(id, seed: 2) }
     static func key(level: Bytes, at position: Int) -> UInt64 { hash(level, seed: 3 + UInt64(position)) }
 
-    static func collectKeys(of row: RowHead, in keys: inout [UInt64]) {
+    static func collectKeys(of row: RowKeys, in keys: inout [UInt64]) {
         keys.append(key(client: row.clientID))
         collectKey(id: row.id, at: row.timestamp, in: &keys)
         var (start, position) = (0, 0)

@@ -70,14 +70,15 @@ struct FileCounter {
     private static let maxGroups = 250_000
     private static let maxKeyBytes = 8 << 20
 
-    private var events: [[UInt8]] = []
+    /// Numbers them.
+    private var events = KeyCounter()
     private var rows = 0
     /// Nil once it has exceeded a bound, like the next two.
     private var reasons: KeyCounter? = KeyCounter()
     private var topics: KeyCounter? = KeyCounter()
     private var clients: KeyCounter? = KeyCounter()
 
-    mutating func add(_ row: ArchiveRow) {
+    mutating func add(_ row: RowKeys) {
         guard let event = number(ofEvent: row.event), (0..<60_000 << 32).contains(row.timestamp) else {
             return dropTables()
         }
@@ -101,18 +102,16 @@ struct FileCounter {
     }
 
     private mutating func number(ofEvent event: Bytes) -> Int64? {
-        for index in events.indices where event.equals(events[index]) { return Int64(index) }
-        guard events.count < Self.maxEvents, event.count <= Self.maxEventBytes else { return nil }
-        events.append(Array(event))
-        return Int64(events.count - 1)
+        guard events.groups.count < Self.maxEvents, event.count <= Self.maxEventBytes else { return nil }
+        return Int64(events.index(tag: 0, key: event))
     }
 
     func append(to output: OutputBuffer) throws(ArchiveError) {
         let content = OutputBuffer()
         let compressed = OutputBuffer()
         defer { withExtendedLifetime((content, compressed)) {} }
-        content.append(UInt8(events.count))
-        for event in events {
+        content.append(UInt8(events.groups.count))
+        for event in events.groups.map(events.key) {
             content.append(bigEndian: UInt32(event.count))
             content.append(event)
         }

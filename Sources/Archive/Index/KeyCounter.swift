@@ -24,12 +24,13 @@ struct KeyCounter {
 
     @inline(__always)
     mutating func add(tag: Int64, key: Bytes, rows: Int, bytes: Int) {
-        let index = group(tag: tag, key: key)
+        let index = index(tag: tag, key: key)
         groups[index].rows += rows
         groups[index].bytes += bytes
     }
 
-    private mutating func group(tag: Int64, key: Bytes) -> Int {
+    /// The place of a group in ``groups``, to which it is added if it is new.
+    mutating func index(tag: Int64, key: Bytes) -> Int {
         let hash = Self.hash(key, seed: seed ^ UInt64(truncatingIfNeeded: tag))
         var slot = Int(truncatingIfNeeded: hash) & (slots.count - 1)
         while case let index = Int(slots[slot]), index >= 0 {

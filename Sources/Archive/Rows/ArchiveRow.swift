@@ -11,7 +11,13 @@ package struct ArchiveRow {
 
     /// Without the line feed.
     let line: Bytes
-    let head: RowHead
+    let timestamp: Int64
+    let id: Bytes
+    let event: Bytes
+    let clientID: Bytes
+    let username: Bytes
+    let peerHost: Bytes
+    let topic: Bytes
     let qos: Int
     let isRetained: Bool
     let payload: Bytes
@@ -19,19 +25,17 @@ package struct ArchiveRow {
     let reason: Bytes
     let detail: Bytes
 
-    var timestamp: Int64 { head.timestamp }
-    var id: Bytes { head.id }
-    var event: Bytes { head.event }
-    var clientID: Bytes { head.clientID }
-    var username: Bytes { head.username }
-    var peerHost: Bytes { head.peerHost }
-    var topic: Bytes { head.topic }
-
     /// Nil unless the line is laid out exactly as ``PackedRow`` writes it.
     init?(_ line: Bytes) {
         var scanner = LineScanner(line)
         self.line = line
-        head = RowHead(&scanner)
+        timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
+        id = scanner.text(after: #","id":""#)
+        event = scanner.text(after: #","event":""#)
+        clientID = scanner.text(after: #","clientid":""#)
+        username = scanner.text(after: #","username":""#)
+        peerHost = scanner.text(after: #","peerhost":""#)
+        topic = scanner.text(after: #","topic":""#)
         qos = scanner.number(after: #","qos":"#)
         isRetained = scanner.skip(#","retain":true"#)
         if !isRetained { scanner.require(#","retain":false"#) }
@@ -93,34 +97,6 @@ package struct ArchiveRow {
             try body(Bytes(start: start, count: feed - start))
             start = feed + 1
         }
-    }
-}
-
-/// The first members of a row, which are all that its file's index needs.
-struct RowHead {
-    let timestamp: Int64
-    let id: Bytes
-    let event: Bytes
-    let clientID: Bytes
-    let username: Bytes
-    let peerHost: Bytes
-    let topic: Bytes
-
-    init?(_ line: Bytes) {
-        var scanner = LineScanner(line)
-        self.init(&scanner)
-        guard scanner.isValid else { return nil }
-    }
-
-    @inline(__always)
-    fileprivate init(_ scanner: inout LineScanner) {
-        timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
-        id = scanner.text(after: #","id":""#)
-        event = scanner.text(after: #","event":""#)
-        clientID = scanner.text(after: #","clientid":""#)
-        username = scanner.text(after: #","username":""#)
-        peerHost = scanner.text(after: #","peerhost":""#)
-        topic = scanner.text(after: #","topic":""#)
     }
 }
 

@@ -111,27 +111,35 @@ package struct PackedRow {
 
     /// Every line has the same keys with the same types and no null, because DuckDB and Polars guess the schema from the
     /// first rows.
-    func appendLine(to output: OutputBuffer) {
+    /// - Returns: the keys, which are valid until the output changes.
+    @discardableResult
+    func appendLine(to output: OutputBuffer) -> RowKeys {
+        /// - Returns: where the text is, without its quotes.
         @inline(__always)
-        func append(_ key: StaticString, _ text: Bytes) {
+        @discardableResult
+        func append(_ key: StaticString, _ text: Bytes) -> Range<Int> {
             output.append(key)
+            let start = output.count
             if text.isEmpty { output.append("\"\"" as StaticString) } else { JSON.appendString(text, to: output) }
+            return start + 1..<output.count - 1
         }
         output.append(#"{"timestamp":"# as StaticString)
         output.append(decimal: Int(timestamp))
+        var idText = 0..<0
         switch id {
-        case .text(let text): append(#","id":"#, text)
+        case .text(let text): idText = append(#","id":"#, text)
         case .number(let high, let low):
             output.append(#","id":""# as StaticString)
+            if Int64(exactly: high) != timestamp { idText = output.count..<output.count + 32 }
             Self.appendHex(high, to: output)
             Self.appendHex(low, to: output)
             output.append(UInt8(ascii: "\""))
         }
-        append(#","event":"#, event)
-        append(#","clientid":"#, clientID)
+        let event = append(#","event":"#, event)
+        let clientID = append(#","clientid":"#, clientID)
         append(#","username":"#, username)
         append(#","peerhost":"#, peerHost)
-        append(#","topic":"#, topic)
+        let topic = append(#","topic":"#, topic)
         output.append(#","qos":"# as StaticString)
         output.append(decimal: qos)
         if isRetained {
@@ -147,9 +155,14 @@ package struct PackedRow {
             ByteEncodings.appendBase64(payload, to: output)
             output.append(#"","payload_encoding":"base64""# as StaticString)
         }
-        append(#","reason":"#, reason)
+        let reason = append(#","reason":"#, reason)
         append(#","detail":"#, detail)
         output.append("}\n" as StaticString)
+        let bytes = output.bytes
+        return RowKeys(
+            timestamp: timestamp, id: Bytes(rebasing: bytes[idText]), event: Bytes(rebasing: bytes[event]),
+            clientID: Bytes(rebasing: bytes[clientID]), topic: Bytes(rebasing: bytes[topic]),
+            reason: Bytes(rebasing: bytes[reason]), payloadSize: payload.count)
     }
 
     @inline(__always)

@@ -53,7 +53,7 @@ package enum ArchiveFinisher {
         }
         func add(_ lines: Bytes) throws(ArchiveError) -> Bool {
             try ArchiveRow.forEachLine(in: lines) { line throws(ArchiveError) in
-                try encoder.add { $0.append(Bytes(start: line.baseAddress, count: line.count + 1)) }
+                try encoder.add(lines: Bytes(start: line.baseAddress, count: line.count + 1))
             }
             if encoder.output.count >= 1 << 20 { try flush() }
             return true

@@ -152,8 +152,10 @@ package final class ArchiveWriter {
                 guard count == 0 || row.milliseconds / Self.day == file.day && !isFull(file) && !isCommitted(row) else {
                     break
                 }
-                try encoder.add {
-                    row.isPacked ? PackedRow.appendUnpacked(row.content, to: $0) : $0.append(row.content)
+                if row.isPacked, let packed = PackedRow.unpack(row.content)?.row {
+                    try encoder.add(packed)
+                } else {
+                    try encoder.add(lines: row.content)
                 }
                 next.note(row.id)
                 count += 1

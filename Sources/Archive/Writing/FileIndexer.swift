@@ -22,14 +22,15 @@ final class FileIndexer {
     }
 
     private func add(row line: Bytes) {
-        guard let row = ArchiveRow(line) else {
-            counter?.dropTables()
-            let head = RowHead(line)
-            if let head { BloomFilter.collectKeys(of: head, in: &keys) }
-            return frame.add(head?.timestamp)
-        }
+        if let row = ArchiveRow(line) { return add(RowKeys(row)) }
+        counter?.dropTables()
+        frame.add(ArchiveRow.timestamp(of: line))
+    }
+
+    func add(_ row: RowKeys) {
+        assert(series == .rows, "Trace records are lines.")
         frame.add(row.timestamp)
-        BloomFilter.collectKeys(of: row.head, in: &keys)
+        BloomFilter.collectKeys(of: row, in: &keys)
         counter?.add(row)
     }
 

@@ -25,13 +25,21 @@ final class FrameEncoder {
             ?? false
     }
 
-    /// - Parameter append: appends whole lines.
-    @inline(__always)
-    func add(_ append: (OutputBuffer) -> Void) throws(ArchiveError) {
+    func add(lines more: Bytes) throws(ArchiveError) {
+        lines.append(more)
+        indexer?.add(more)
+        try grow(by: more.count)
+    }
+
+    func add(_ row: PackedRow) throws(ArchiveError) {
         let start = lines.count
-        append(lines)
-        length += lines.count - start
-        indexer?.add(Bytes(rebasing: lines.bytes[start...]))
+        let keys = row.appendLine(to: lines)
+        indexer?.add(keys)
+        try grow(by: lines.count - start)
+    }
+
+    private func grow(by count: Int) throws(ArchiveError) {
+        length += count
         if lines.count >= Frame.targetBytes { try endFrame() }
     }
 
