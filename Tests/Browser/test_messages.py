@@ -183,6 +183,7 @@ def test_a_search_and_a_trace_say_when_the_archive_was_disabled(lone_node, open_
         publish(lone_node, "t", [payload])
     [gap] = lone_node.api.get("archive/coverage")["coverage"]
     tab = open_tab(lone_node)
+    tab.allow_status(404)  # the trace of an unknown message
     for place in (("messages",), ("messages", f"{gap['since']:016X}{'7' * 16}")):
         tab.go(*place)
         tab.shows("The archive {archive} was disabled and recorded nothing.", archive="flow")

@@ -42,6 +42,12 @@ def edit(broker, **entries) -> None:
     broker.ask("rules reload")
 
 
+def create(broker, definition: dict) -> None:
+    """Unlike an archive in a file, this one can be disabled by a command."""
+    key = {"kind": "archive", "type": "", "name": "flow"}
+    broker.api.post("operations/objects.edit", [{"verb": "create", "key": key, "definition": definition}])
+
+
 def unknown_id(milliseconds: str) -> str:
     return f"{int(milliseconds):016X}{'7' * 16}"
 
@@ -104,7 +110,7 @@ def test_periods_outlast_restarts_and_are_known_to_a_copy_of_the_folder(sluice, 
         ("removed", lambda: edit(broker)),
         ("topic_not_recorded", lambda: edit(broker, flow={**FLOW, "trigger": "other/#"})),
         ("selective", lambda: edit(broker, flow={**FLOW, "sample": 0.000001})),
-        (None, lambda: edit(broker, flow=FLOW)),
+        (None, lambda: (edit(broker), create(broker, FLOW))),
         ("disabled", lambda: broker.ctl("rules", "disable", "flow")),
         (None, lambda: broker.ctl("rules", "enable", "flow")),
     ]
@@ -125,6 +131,7 @@ def test_periods_outlast_restarts_and_are_known_to_a_copy_of_the_folder(sluice, 
     assert gaps(broker, topic="t/1", **stopped) == []
     assert [gap["cause"] for gap in broker.api.get("archive/coverage")["coverage"]] == [
         "disabled",
+        "removed",
         "removed",
         "disabled",
     ]
@@ -191,9 +198,9 @@ def test_a_rule_with_an_archive_action(sluice, client):
 @pytest.mark.parametrize(
     ("buffer", "cause"),
     [
-        ({"max_bytes": "16KB"}, "queue_full"),
-        ({"max_bytes": "16KB", "on_full": "drop_newest", "mode": "memory"}, "queue_full"),
-        ({"max_age": "200ms"}, "expired"),
+        ({"max_bytes": "64KB"}, "queue_full"),
+        ({"max_bytes": "64KB", "on_full": "drop_newest", "mode": "memory"}, "queue_full"),
+        ({"max_age": "1s"}, "expired"),
     ],
 )
 def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, cause):
@@ -203,7 +210,7 @@ def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, ca
     wait_for(lambda: broker.api.post("archive/query", {})["data"])
     start = moment()
     broker.ctl("sinks", "pause", "flow")
-    publisher.publish_all("t/1", ["x" * 200] * 300, qos=1)
+    publisher.publish_all("t/1", ["x" * 500] * 300, qos=1)
     if cause == "expired":
         wait_for(lambda: cause in causes(broker))
     else:
@@ -215,7 +222,7 @@ def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, ca
     publisher.publish("t/1", "after", qos=1)
     broker.terminate()
     broker.start()
-    page = broker.api.post("archive/query", {"since": start, "until": end, "limit": 1000})
+    page = broker.api.post("archive/query", {"since": start, "until": end, "topic": "t/1", "limit": 1000})
     [gap] = page["meta"]["coverage"]
     assert (gap["cause"], gap["count"] + len(page["data"])) == (cause, 300)
     assert gaps(broker, since=end) == []
@@ -251,9 +258,13 @@ def test_rows_that_are_queued_when_their_archive_is_removed(sluice, client, is_r
         broker.kill()
         broker.write_rules("archive.yaml", "version: 1\n")
         broker.start()
-    wait_for(
-        lambda: [(gap["cause"], gap["count"]) for gap in gaps(broker, **period)] == [("unwritten", 3)], deadline=20
-    )
+
+    def accounted() -> int:
+        """A worker may still write them as it ends."""
+        page = broker.api.post("archive/query", period)
+        return len(page["data"]) + sum(gap["count"] for gap in page["meta"]["coverage"] if gap["cause"] == "unwritten")
+
+    wait_for(lambda: accounted() == 3)
 
 
 def write_files(broker, publisher, count: int) -> list[dict]:
@@ -299,8 +310,10 @@ def test_objects_that_a_lifecycle_rule_has_deleted(sluice, client, request):
 
 
 def test_a_cluster_names_the_node_of_a_gap_also_while_it_is_down(cluster, client):
-    flow = {**FLOW, "buffer": {"max_bytes": "16KB", "on_full": "drop_newest"}}
-    first, second, third = nodes = serve_cluster(cluster, rules=archives(flow=flow))
+    flow = {**FLOW, "buffer": {"max_bytes": "64KB", "on_full": "drop_newest"}}
+    first, second, third = nodes = serve_cluster(cluster)
+    create(first, flow)
+    wait_for(lambda: all(list(folder(node).glob(".coverage-*")) for node in nodes))
     publishers = [client(node) for node in nodes]
     for publisher in publishers:
         publisher.publish("t/1", "kept", qos=1)
@@ -328,8 +341,10 @@ def test_a_cluster_names_the_node_of_a_gap_also_while_it_is_down(cluster, client
     ] * 3
 
     since = moment()
-    publishers[2].publish("t/1", "x" * 20_000, qos=1)
-    wait_for(lambda: causes(first, since=since) == ["queue_full"])
+    publishers[2].publish("t/1", "x" * 70_000, qos=1)
+    wait_for(lambda: causes(first, since=since, topic="t/1") == ["queue_full"])
     third.terminate()
     wait_for(lambda: len(status(first)["running_nodes"]) == 2)
-    assert {(gap["cause"], *gap["nodes"]) for gap in gaps(first, since=since)} == {("queue_full", name(third))}
+    assert {(gap["cause"], *gap["nodes"]) for gap in gaps(first, since=since, topic="t/1")} == {
+        ("queue_full", name(third))
+    }
