@@ -229,7 +229,7 @@ def test_results_equal_an_independent_computation(node, name):
     assert sink_lines(node.data, name) == []
 
     done = ended(node, begin(node, PERIOD, to_rule=name))
-    assert ordered(sink_lines(node.data / "files", name)) == ordered(expected)
+    assert ordered(sink_lines(node.data, name)) == ordered(expected)
     assert (done["replayed"], done["backfill"]) == (len(INSIDE), counts["backfill"])
     assert done["backfill"]["late"] == (sum(map(is_late, INSIDE)) if name == "timed" else 0)
     if name != "suppressed":
@@ -259,7 +259,7 @@ def test_a_limit_ends_the_period(node):
 
 def test_failures_are_counted_apart_from_the_live_rule(node):
     done = ended(node, begin(node, PERIOD, to_rule="failing"))
-    assert (done["backfill"]["failed"], sink_lines(node.data / "files", "failing")) == (2, [{"total": 1}])
+    assert (done["backfill"]["failed"], sink_lines(node.data, "failing")) == (2, [{"total": 1}])
     assert any("2 inputs failed" in note for note in done["notes"])
     assert node.ask("alarms activated") == []
 
@@ -267,7 +267,7 @@ def test_failures_are_counted_apart_from_the_live_rule(node):
 def test_republished_results_stay_out_of_live_state(node):
     done = ended(node, begin(node, PERIOD, to_rule="first"))
     assert "the stateful rule second did not get the republished results" in done["notes"]
-    wait_for(lambda: len(sink_lines(node.data / "files", "third")) == done["backfill"]["results"])
+    wait_for(lambda: len(sink_lines(node.data, "third")) == done["backfill"]["results"])
     assert (wait_for_state(node, "second")["inputs"], node.rule("second")["passed"]) == (0, 0)
 
 
@@ -332,7 +332,7 @@ def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, clien
         True,
         True,
     )
-    assert len(sink_lines(broker.data / "files", "seconds")) < 2
+    assert len(sink_lines(broker.data, "seconds")) < 2
     result = command(broker, "archive", "replay", "--to-rule", "seconds", "--allow-partial", "--dry-run")
     assert "Would send 2 results." in result.stdout and "may be wrong" in result.stdout
     assert ended(broker, begin(broker, {"until": times[1] + 1}, to_rule="gone"))["backfill"]["results"] == 0
@@ -357,4 +357,4 @@ def test_an_edit_stops_the_replay_until_the_rule_is_restored(sluice):
     write("tumblingwindow(hh, 1)")
     broker.ask("rules reload")
     command(broker, *resume)
-    assert ordered(sink_lines(broker.data / "files", "hourly")) == ordered(CASES["hourly"][1]())
+    assert ordered(sink_lines(broker.data, "hourly")) == ordered(CASES["hourly"][1]())

@@ -73,7 +73,7 @@ def test_rows_in_memory_are_not_saved_as_sent(sluice, sql):
     broker.kill()
     broker.start().ask("sinks resume", "file:r~1")
     ended(broker, identifier)
-    assert [row["n"] for row in sink_lines(broker.data / "files", "out")] == list(range(COUNT))
+    assert [row["n"] for row in sink_lines(broker.data, "out")] == list(range(COUNT))
 
 
 def test_old_results_do_not_expire_in_a_buffer(sluice, faulty_receiver):
@@ -95,7 +95,7 @@ def test_a_large_state_is_rewritten_and_restored(sluice):
     wait_for(lambda: list((broker.data / "replays").glob("*.1.state")), 30)
     broker.terminate()
     ended(broker.start(), identifier)
-    assert sink_lines(broker.data / "files", "out") == [{"n": n, "size": 4000 if n >= 500 else 0} for n in range(COUNT)]
+    assert sink_lines(broker.data, "out") == [{"n": n, "size": 4000 if n >= 500 else 0} for n in range(COUNT)]
 
 
 @pytest.mark.parametrize("stop", ["terminate", "kill"])
@@ -150,7 +150,7 @@ def test_a_cancelled_or_failed_replay_repeats_nothing(sluice):
     enable(True)
     for _ in range(2):
         assert resume(broker, identifier).stdout == "Replayed 300 messages.\n"
-    assert [row["n"] for row in sink_lines(broker.data / "files", "out")] == list(range(300))
+    assert [row["n"] for row in sink_lines(broker.data, "out")] == list(range(300))
 
 
 def test_the_api_and_damaged_files(sluice):

@@ -3,7 +3,6 @@
 import datetime
 import itertools
 import json
-import subprocess
 from typing import Any
 
 from .archive import folder
@@ -22,17 +21,15 @@ def message(number: int, time: int, topic: str, payload: Any) -> dict:
 
 
 def write_history(broker: Sluice, rows: list[dict], archive: str = "flow") -> None:
-    """Gives a node that has not started yet one finished file for each day of the rows."""
+    """Gives a node that has not started yet one file for each day of the rows. Its start finishes them."""
 
-    def day(row: dict) -> datetime.date:
-        return datetime.datetime.fromtimestamp(row["timestamp"] // 1000, datetime.UTC).date()
-
-    for number, (date, group) in enumerate(itertools.groupby(rows, day), 1):
-        directory = folder(broker, archive) / f"date={date}/node=sluice%40127.0.0.1"
+    for number, (_, group) in enumerate(itertools.groupby(rows, lambda row: row["timestamp"] // 86_400_000), 1):
+        day = list(group)
+        first = datetime.datetime.fromtimestamp(day[0]["timestamp"] // 1000, datetime.UTC)
+        directory = folder(broker, archive) / f"date={first:%Y-%m-%d}/node=sluice%40127.0.0.1"
         directory.mkdir(parents=True)
-        lines = "".join(json.dumps(row, separators=(",", ":")) + "\n" for row in group)
-        path = directory / f"{date:%Y%m%d}T000000Z-{number:06}.jsonl.zst"
-        subprocess.run(["zstd", "-q", "-1", "-o", path], input=lines.encode(), check=True)
+        lines = "".join(json.dumps(row, separators=(",", ":")) + "\n" for row in day)
+        (directory / f".{first:%Y%m%dT%H%M%SZ}-{number:06}.open").write_text(lines)
 
 
 def begin(broker: Sluice, query: dict | None = None, **request: Any) -> str:
