@@ -199,6 +199,10 @@ package struct MessageReplayer: Sendable {
             var receipt = Receipt()
             let derived = body(shard, &receipt)
             shard.admission.charge(derived.obstacle, to: target.producer)
+            var noted: Set<ObjectIdentifier> = []
+            for sink in receipt.sinks where noted.insert(ObjectIdentifier(sink)).inserted {
+                sink.noteReplayedRows(of: shard.rules.sets.appender(of: sink))
+            }
             shard.rules.pending.awaitCommit(replicated: receipt.sinks.contains(where: \.requiresReplication))
             shard.rules.handOver()
             guard !derived.storage.contains(.refused) else { return finish(nil) }

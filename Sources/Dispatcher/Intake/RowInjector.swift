@@ -70,6 +70,9 @@ final class RowInjector: @unchecked Sendable {
         return max(held, queue.view.sharedBytes + unseen + (hasLocalRows ? 0 : queue.localSize.bytes))
     }
 
+    /// Counts bytes that another appender gives to the shared log, until the queue's view has them.
+    func noteUnseen(bytes: Int) { lock.withLock { _ in recent.append((runtime.now, bytes)) } }
+
     /// Whether that many more bytes leave a tenth of the buffer for new rows. An empty buffer takes anything.
     func hasRoom(for bytes: Int, beside held: Int) -> Bool {
         held + bytes <= version.settings.maxBytes / 10 * 9 || held == 0 && bytes <= version.settings.maxBytes

@@ -93,6 +93,12 @@ package final class SinkHandle: Sendable {
     /// In bytes. A replay leaves half of the buffer to live traffic.
     package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }
 
+    /// Makes ``roomForReplay`` count the appender's new rows at once, although the shared log reports them later. Before
+    /// the appender stores them.
+    package func noteReplayedRows(of appender: SinkAppender) {
+        if mayReplicate, queue.isReplicated { injector.noteUnseen(bytes: appender.pendingBytes) }
+    }
+
     // MARK: Operators
 
     /// See ``Sink/controls``.

@@ -9,6 +9,7 @@ import pytest
 
 from support.api import serve
 from support.archive import archives, background, command
+from support.cluster import KEEPING, cores, rule_ids
 from support.replays import begin, ended, job, message, write_history
 from support.rule_texts import sink_lines
 from support.state import hook, rule_text
@@ -74,6 +75,25 @@ def test_rows_in_memory_are_not_saved_as_sent(sluice, sql):
     broker.start().ask("sinks resume", "file:r~1")
     ended(broker, identifier)
     assert [row["n"] for row in sink_lines(broker.data, "out")] == list(range(COUNT))
+
+
+def test_a_small_replicated_buffer_slows_a_replay_that_outlasts_its_node(cluster, client, faulty_receiver):
+    receiver = faulty_receiver()
+    actions = hook(receiver.url, buffer={"max_bytes": "1MB"}, batch={"max_messages": 20})
+    rule = {"sql": 'SELECT payload, acc_count(1) AS n FROM "t"', "actions": actions}
+    first, second, _ = nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING, rules=archives(flow={}))
+    client(first).publish_all("t", ["x" * 5000] * 300, qos=1)
+    first.write_rules("r.yaml", rule_text(r=rule))
+    first.ask("rules reload")
+    wait_for(lambda: "r" in rule_ids(second))
+    first.ask("sinks pause", "http:r~1")
+    identifier = begin(second, to_rule="r")
+    wait_for(lambda: job(second, identifier)["replayed"] and sum(n.sink("http:r~1")["queuing"] for n in nodes) > 50)
+    second.kill()
+    second.start()
+    first.ask("sinks resume", "http:r~1")
+    ended(second, identifier)
+    wait_for(lambda: {row["n"] for request in list(receiver.accepted) for row in request.json} == set(range(1, 301)))
 
 
 def test_old_results_do_not_expire_in_a_buffer(sluice, faulty_receiver):
