@@ -162,7 +162,7 @@ def test_a_message_that_the_state_does_not_pass_on_says_why(start):
         tracer.send("small", sender="c2"): ["dropped limit"],
         tracer.send("rise", 1): ["selected nothing where"],
         tracer.send("rise", 2): ["row", DELIVERED],
-        tracer.send("rise", 2): ["failed badarith", "dead letter"],
+        tracer.send("rise", 2): ["failed arithmetic", "dead letter"],
         tracer.send("rows"): ["counted count", "row", DELIVERED],
         tracer.send("rows"): ["counted count", "held back on_change"],
         revised: ["counted revision", "row", DELIVERED],
