@@ -1,5 +1,6 @@
 """A trace follows a message into stateful rules, and on to the row that it has led to."""
 
+import itertools
 import json
 import time
 
@@ -14,6 +15,7 @@ from support.waiting import wait_for
 
 YEAR = "tumblingwindow(dd, 366)"
 DELIVERED = "delivered"
+NUMBERS = itertools.count()
 
 
 def window(topic: str, kind: str, having: str = "") -> str:
@@ -28,15 +30,15 @@ class Tracer:
     """Publishes numbered messages, and reads their traces."""
 
     def __init__(self, node, client):
-        self.node, self.client, self.publishers, self.count = node, client, {}, 0
+        self.node, self.client, self.publishers = node, client, {}
 
     def send(self, topic: str, v=1, sender="c1", **more) -> str:
         """Returns the message's id."""
-        self.count += 1
+        tag = f"m{next(NUMBERS)}."
         if sender not in self.publishers:
             self.publishers[sender] = self.client(self.node, sender)
-        self.publishers[sender].publish_all(topic, [json.dumps({"v": v, **more, "tag": f"m{self.count}."})], qos=1)
-        query = {"text": f"m{self.count}.", "topic": topic, "events": ["message.publish"]}
+        self.publishers[sender].publish_all(topic, [json.dumps({"v": v, **more, "tag": tag})], qos=1)
+        query = {"text": tag, "topic": topic, "events": ["message.publish"]}
         return wait_for(lambda: self.node.api.post("archive/query", query)["data"])[0]["id"]
 
     def trace(self, identifier: str) -> dict:
