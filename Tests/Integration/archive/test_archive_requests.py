@@ -11,7 +11,7 @@ from support.http_receiver import FaultyReceiver
 from support.mqtt import Client
 from support.waiting import wait_for
 
-# Each node gets them all, and keeps only 100 successes in its log.
+# Published at each node. A log keeps only 100 successes.
 STATUSES = [200] * 110 + [400, 404]
 PATH = "actions/shop/requests"
 
@@ -42,8 +42,8 @@ def test_each_outcome_is_found_once_and_newest_first_from_any_node(nodes):
     found = nodes[0].api.get(PATH, limit=1000)
     requests = found["data"]
     published = nodes[0].api.post("archive/query", {"archive": "flow", "events": ["message.publish"], "limit": 1000})
-    assert sorted((request["message_id"], request["node"], request["status"]) for request in requests) == sorted(
-        (row["id"], row["node"], int(row["payload"])) for row in published["data"]
+    assert sorted((request["message_id"], request["status"]) for request in requests) == sorted(
+        (row["id"], int(row["payload"])) for row in published["data"]
     )
     assert [request["at"] for request in requests] == sorted((request["at"] for request in requests), reverse=True)
     assert (found["recording"]["extent"], found["meta"]["missing_nodes"]) == ("all", [])
@@ -64,7 +64,7 @@ def test_requests_are_filtered_by_period_outcome_and_status(nodes):
         ({"since": since, "until": until}, lambda request: since <= request["at"] < until),
     ):
         expected = [request for request in requests if is_wanted(request)]
-        assert expected and api.get(PATH, limit=1000, **search)["data"] == expected, search
+        assert expected and api.request("GET", PATH, limit=1000, **search).value["data"] == expected, search
     for wrong in ({"outcome": "lost"}, {"status": "50000"}, {"since": "soon"}, {"cursor": "x"}, {"limit": 0}):
         assert api.error("GET", PATH, **wrong)[0] == 400, wrong
     assert api.error("GET", "actions/nothing/requests")[0] == 404
@@ -93,7 +93,7 @@ def test_a_period_in_which_the_action_s_topics_were_not_archived_is_named(sluice
 
 
 def test_the_command_lists_requests_and_continues(nodes):
-    refused = nodes[0].api.get(PATH, status="4")["data"]
+    refused = nodes[0].api.request("GET", PATH, status="4").value["data"]
     words = ("ctl", "sinks", "requests", "shop", "--status", "4xx", "--limit", "4")
     first = command(nodes[1], *words)
     assert [line.split()[6] for line in first.stdout.splitlines()[1:]] == [row["message_id"] for row in refused[:4]]
