@@ -37,6 +37,16 @@ def test_search_export_and_replay(nodes, tab):
         tab.confirm("Replay")
         expect(tab.dialog).to_contain_text("Replayed 3 messages.")
         assert sorted(message.payload.decode() for message in subscriber.receive(3)) == wanted
+        tab.click("Done")
+
+        request = {"query": {"topic": topic}, "to_topic": f"again/{topic}", "rate": 0.001, "limit": 2}
+        path = f"jobs/{nodes[1].api.post('archive/replay', request, status=202)['id']}"
+        subscriber.message()
+        nodes[1].api.delete(path)
+        wait_for(lambda: nodes[1].api.get(path)["state"] == "cancelled")
+        tab.open_dialog("Replay")
+        tab.dialog.locator(".row", has_text=f"again/{topic}").get_by_role("button", name="Resume").click()
+        expect(tab.dialog).to_contain_text("Replayed 2 messages.")
 
 
 def test_the_histogram_counts_the_searched_rows_and_narrows_the_period(nodes, tab):

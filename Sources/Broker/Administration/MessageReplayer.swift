@@ -44,6 +44,8 @@ package struct MessageReplayer: Sendable {
         package var sinks: [SinkHandle] = []
         /// The name of the last error, if an action has failed on a result.
         package var error: String?
+        /// The messages that the results have become.
+        package var republished: [(topic: String, bytes: Int)] = []
         /// The stateful rules that have not been given the republished results.
         package var bypassedRules: Set<String> = []
 
@@ -177,6 +179,7 @@ package struct MessageReplayer: Sendable {
         return try commit(target) { shard, receipt in
             let stage = shard.rules
             let counters = stage.replayer.replay(results, through: rule)
+            receipt.republished = stage.deferred.outlines
             stage.pending.stateInputs.bypassed = []
             let derived = shard.pipeline.publishDeferred()
             stage.window.evaluateBacklog()

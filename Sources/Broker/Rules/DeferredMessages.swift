@@ -19,6 +19,15 @@ final class DeferredMessages {
         if isChained { chainedCount += 1 }
     }
 
+    /// The topic and the payload's size of each message that waits.
+    var outlines: [(topic: String, bytes: Int)] {
+        messages.map { message, _ in
+            withExtendedLifetime(message) {
+                (String(decoding: message.view.topic, as: UTF8.self), message.view.payload.count)
+            }
+        }
+    }
+
     /// Passes every message to `body` in order, including those that `body` appends.
     @inline(__always)
     func drain(_ body: (Message, PendingRepublish?) -> Void) {

@@ -338,6 +338,21 @@ def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, clien
     assert ended(broker, begin(broker, {"until": times[1] + 1}, to_rule="gone"))["backfill"]["results"] == 0
 
 
+def test_republished_results_wait_for_their_subscribers(sluice, client):
+    rule = {
+        **window("tumblingwindow(hh, 1)"),
+        "actions": [{"republish": {"topic": "h/${device}", "qos": 1, "payload": "${.}"}}],
+    }
+    rules = {**archives(flow={}), "state.yaml": rule_text(hourly=rule)}
+    broker = sluice({"mqtt": {"max_mqueue_len": 20, "max_inflight": 2}}, rules, run=False)
+    write_history(broker, history(READINGS))
+    subscriber, expected = client(broker.start()), CASES["hourly"][1]()
+    subscriber.subscribe("h/+", qos=1)
+    identifier = begin(broker, PERIOD, to_rule="hourly")
+    assert ordered(json.loads(found.payload) for found in subscriber.receive(len(expected))) == ordered(expected)
+    assert ended(broker, identifier)["dropped"] == 0
+
+
 def test_an_edit_stops_the_replay_until_the_rule_is_restored(sluice):
     def write(kind):
         broker.write_rules("state.yaml", rule_text(hourly=to_file("hourly", window(kind))))

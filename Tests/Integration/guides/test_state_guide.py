@@ -3,7 +3,9 @@
 import json
 import re
 
+from support.archive import archives, command
 from support.broker import ROOT, run_sluice
+from support.replays import message, write_history
 from support.state import reading, wait_for_rows, wait_for_state
 
 PAGE = (ROOT / "docs/guide/stateful-rules.md").read_text()
@@ -48,8 +50,8 @@ def test_the_recipes_run_in_a_broker(sluice, client, faulty_receiver):
     client(broker, "gateway").publish_all("plant/oven", [reading(90), reading(260)], 1)
     found = {}
     while len(found) < 4:
-        message = watcher.message()
-        found.setdefault(message.topic, message.payload)
+        received = watcher.message()
+        found.setdefault(received.topic, received.payload)
     assert json.loads(found.pop("mean/oven"))["temp"] in (175, 90)
     assert found == {"silent/oven": b"firing", "jump/oven": b"90 to 260", "limit/north/oven": b"260"}
     assert wait_for_rows(receiver, 1)[0]["alert"] == "firing"
@@ -57,3 +59,14 @@ def test_the_recipes_run_in_a_broker(sluice, client, faulty_receiver):
     wait_for_state(broker, "hot", firing=1)
     labels = [line.split()[:1] for line in broker.ctl("rules", "state", "hot").stdout.splitlines()]
     assert labels == [line.split()[:1] for line in shown("ctl rules state")]
+
+
+def test_a_replay_fills_in_the_past(sluice, client):
+    [mean] = [text for text in FILES.values() if "  mean:" in text]
+    broker = sluice(rules={**archives(flow={}), "mean.yaml": mean}, run=False)
+    write_history(broker, [message(n, 1767225600000 + 20_000 * n, "plant/oven", {"temp": n}) for n in range(1100)])
+    watcher = client(broker.start())
+    watcher.subscribe("mean/#", qos=1)
+    words = re.search(r"\$ sluice (archive replay .*)", PAGE)[1].split()
+    assert command(broker, *words).stdout.splitlines() == shown("archive replay")
+    assert [json.loads(found.payload)["temp"] for found in watcher.receive(359)] == list(range(4, 1080, 3))

@@ -31,6 +31,9 @@ final class Backfill {
     /// The rows since the last checkpoint.
     private var read: (last: ArchivePosition?, taken: Int, damaged: Int, redacted: Int) = (nil, 0, 0, 0)
     private var paced = 0
+    /// The last messages that the actions have republished. The next ones probably have the same subscribers.
+    private var republished: [(topic: String, bytes: Int)] = []
+    private var isProbing: Bool
     private var checkpointedAt = ContinuousClock.now
 
     /// Makes a new replay read what the rule takes.
@@ -71,6 +74,7 @@ final class Backfill {
         job = run
         self.target = target
         self.saved = saved
+        isProbing = target.publishes
         rule = try Self.currentRule(of: target, saved)
         reach = WindowReach(rule)
         state = BackfillState(
@@ -209,19 +213,33 @@ final class Backfill {
         guard !job.isDryRun else { return noteSent(results.count, MessageReplayer.Receipt()) }
         var rest = results
         while !rest.isEmpty {
+            let limit = try waitForSubscribers()
             try job.wait { target.room > 0 && target.isAdmitted }
             _ = try Self.currentRule(of: target, saved)
-            let batch = nextBatch(of: rest)
+            let batch = nextBatch(of: rest.prefix(limit))
             noteSent(batch.count, try target.send(batch))
             rest = rest.dropFirst(batch.count)
             if job.isSaveDue { try job.save() }
         }
     }
 
+    /// - Returns: how many results their queues take.
+    private func waitForSubscribers() throws -> Int {
+        // The first result shows where the messages go.
+        guard !republished.isEmpty else { return isProbing ? 1 : ReplayRun.batchSize }
+        let expected = (0..<ReplayRun.batchSize).map { republished[$0 % republished.count] }
+        var room = 0
+        try job.wait(every: 20_000) {
+            room = try job.pacer.room(for: expected)
+            return room > 0
+        }
+        return room
+    }
+
     /// The first result, and those after it that fit into the target.
     private func nextBatch(of results: ArraySlice<BackfillState.Result>) -> [ReplayedResult] {
         var (room, batch) = (target.room, [ReplayedResult]())
-        for (record, line) in results.prefix(ReplayRun.batchSize) {
+        for (record, line) in results {
             room -= ReplayTarget.queuedSize(of: record.count)
             guard batch.isEmpty || room > 0 else { break }
             let number = counts.results + batch.count
@@ -232,6 +250,8 @@ final class Backfill {
 
     private func noteSent(_ count: Int, _ receipt: MessageReplayer.Receipt) {
         job.noteSent(count, to: receipt.sinks)
+        if !receipt.republished.isEmpty { republished = receipt.republished }
+        isProbing = false
         saved.unsent -= count
         var progress = job.progress
         progress.backfill = saved

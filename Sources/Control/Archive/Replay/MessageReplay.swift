@@ -14,7 +14,7 @@ struct MessageReplay {
         self.target = target
     }
 
-    func run(_ pacer: inout SubscriberPacer) throws {
+    func run() throws {
         let request = job.progress.request
         var reader = ReplayReader(job.progress.filter, after: job.progress.after, job)
         var pace = Pace(speed: request.speed, rate: request.rate)
@@ -27,7 +27,7 @@ struct MessageReplay {
             var rest = page.matches.prefix(left)
             while let first = rest.first {
                 if !job.isDryRun { try waitForTurn(of: first, number: count, &pace) }
-                let handled = try send(job.isDryRun ? Array(rest) : due(of: rest, firstNumber: count, &pace), &pacer)
+                let handled = try send(job.isDryRun ? Array(rest) : due(of: rest, firstNumber: count, &pace))
                 (rest, count) = (rest.dropFirst(handled), count + handled)
             }
         }
@@ -57,14 +57,11 @@ struct MessageReplay {
     }
 
     /// - Returns: how many of the leading messages are done with.
-    private func send(_ batch: [ArchivePage.Match], _ pacer: inout SubscriberPacer) throws -> Int {
-        let dropped = pacer.totalDropped
-        let outcome = try target.send(batch.map(\.json), as: job.isDryRun ? nil : job.progress.number, pacer: &pacer)
+    private func send(_ batch: [ArchivePage.Match]) throws -> Int {
+        let number = job.isDryRun ? nil : job.progress.number
+        let outcome = try target.send(batch.map(\.json), as: number, pacer: &job.pacer)
         job.noteSent(outcome.handled, to: outcome.sinks)
         var progress = job.progress
-        if pacer.totalDropped > dropped {
-            progress.record.dropped = (progress.record.dropped ?? 0) + pacer.totalDropped - dropped
-        }
         if outcome.handled > 0 {
             try progress.advance(to: batch[outcome.handled - 1].position)
             progress.record.replayed += outcome.handled - outcome.refusals.count

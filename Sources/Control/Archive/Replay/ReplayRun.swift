@@ -14,35 +14,38 @@ final class ReplayRun {
 
     /// The replay can always continue from here, once the rows that it has sent are safe.
     var progress: ReplayProgress { didSet { job.show(progress) } }
+    var pacer: SubscriberPacer
     let plane: ControlPlane
     let job: ReplayJob
     /// The sinks that have got rows since the last save, when they last did, and how many they had received by then.
     private var sinks: [ObjectIdentifier: (sink: SinkHandle, at: ContinuousClock.Instant, received: Int)] = [:]
     private var unsaved = 0
+    /// The pacer's drops that the progress includes.
+    private var countedDrops = 0
     private var savedAt = ContinuousClock.now
 
     init(_ job: ReplayJob, _ plane: ControlPlane) {
         self.job = job
         self.plane = plane
         progress = job.saved
+        pacer = SubscriberPacer(plane)
     }
 
     var isDryRun: Bool { progress.record.dryRun }
 
     /// - Returns: why it has ended early, and sentences about the whole replay.
     func perform(whenReadyOrAt deadline: ContinuousClock.Instant) -> (error: (any Error)?, notes: [String]) {
-        var pacer = SubscriberPacer(plane)
         var failure: (any Error)?
         do {
             try wait(every: 50_000) { .now >= deadline || plane.readiness.isReady }
             let target = try ReplayTarget(progress.request, plane)
             if progress.backfill == nil {
-                try MessageReplay(self, to: target).run(&pacer)
+                try MessageReplay(self, to: target).run()
             } else {
                 try Backfill(self, to: target).run()
             }
         } catch { failure = error }
-        let drops = finish(&pacer)
+        let drops = finishPacing()
         if failure != nil { saveLastProgress() }
         let redacted = progress.record.redacted ?? 0
         let warning = "warning: \(redacted) messages were redacted when they were archived, and lack the removed parts"
@@ -50,19 +53,24 @@ final class ReplayRun {
     }
 
     /// - Returns: a sentence for each subscriber that has dropped messages.
-    private func finish(_ pacer: inout SubscriberPacer) -> [String] {
-        let counted = pacer.totalDropped
-        if progress.request.toTopic != nil, !isDryRun {
+    private func finishPacing() -> [String] {
+        if pacer.hasSent {
             // The last messages are on their way to the queues.
             usleep(200_000)
             do { try pacer.finish() } catch {
                 progress.add(notes: ["cannot tell whether the last messages were dropped: \(error)"])
             }
         }
-        progress.record.dropped = (progress.record.dropped ?? 0) + pacer.totalDropped - counted
+        countDrops()
         return pacer.dropped.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(10).map {
             "the queue of \($0.key) was full and dropped \($0.value) messages; it is offline, or was not reading"
         }
+    }
+
+    private func countDrops() {
+        let new = pacer.totalDropped - countedDrops
+        countedDrops += new
+        progress.record.dropped = (progress.record.dropped ?? 0) + new
     }
 
     // MARK: Saving
@@ -70,6 +78,7 @@ final class ReplayRun {
     /// - Parameter count: of messages or results.
     func noteSent(_ count: Int, to used: [SinkHandle]) {
         unsaved += count
+        if pacer.totalDropped > countedDrops { countDrops() }
         for sink in used { sinks[ObjectIdentifier(sink)] = (sink, .now, sink.status().counters.received) }
     }
 

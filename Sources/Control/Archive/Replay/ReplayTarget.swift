@@ -140,7 +140,8 @@ struct ReplayTarget: Sendable {
             }
         }
         if case .topic = kind, replay != nil, !messages.isEmpty {
-            messages = Array(messages.prefix(try pacer.room(for: messages.map(\.draft))))
+            let room = try pacer.room(for: messages.map { ($0.draft.topic, $0.draft.payload.count) })
+            messages = Array(messages.prefix(room))
         }
         var outcome = try deliver(messages, refusals, as: replay)
         outcome.redacted = redacted.prefix(outcome.handled).count { $0 }

@@ -1,6 +1,6 @@
 import Broker
 
-/// Keeps a replay to a topic from filling its subscribers' queues on any node, and counts what they drop nevertheless.
+/// Keeps a replay that publishes from filling its subscribers' queues on any node, and counts what they drop nevertheless.
 /// Confined to the replay's thread.
 struct SubscriberPacer {
     struct Request: ControlMessage {
@@ -28,14 +28,15 @@ struct SubscriberPacer {
 
     init(_ plane: ControlPlane) { self.plane = plane }
 
+    var hasSent: Bool { !sent.isEmpty }
     var totalDropped: Int { dropped.values.reduce(0, +) }
 
     /// - Returns: how many of the leading messages may be sent. The caller sends them.
-    mutating func room(for drafts: [MessageInjector.Draft]) throws(ControlError) -> Int {
-        let size = (drafts.map { $0.topic.utf8.count + $0.payload.count }.max() ?? 0) + 256
-        var room = drafts.count
+    mutating func room(for messages: [(topic: String, bytes: Int)]) throws(ControlError) -> Int {
+        let size = (messages.map { $0.topic.utf8.count + $0.bytes }.max() ?? 0) + 256
+        var room = messages.count
         let earlier = exchange(&blockers, with: [:])
-        for queues in try poll(next: drafts.map(\.topic)) {
+        for queues in try poll(next: messages.map(\.topic)) {
             // The other half is for live traffic, and for messages that are on their way.
             let share = max(1, min(queues.maxMessages, queues.maxBytes / size) / 2)
             room = min(room, share)
@@ -51,7 +52,7 @@ struct SubscriberPacer {
         }
         // A subscriber of other topics stays known as stalled.
         blockers.merge(earlier.filter { .now - $0.value.since >= Self.stallTimeout }) { current, _ in current }
-        if room > 0 { sent = drafts.prefix(room).map(\.topic) }
+        if room > 0 { sent = messages.prefix(room).map(\.topic) }
         return room
     }
 
