@@ -31,6 +31,12 @@ final class DataDirectory: Sendable {
         }
     }
 
+    /// In milliseconds since 1970. The lock's file is never written.
+    var createdAt: Int64? {
+        var status = stat()
+        return fstat(lock, &status) == 0 ? Int64(status.st_mtim.tv_sec) * 1000 : nil
+    }
+
     deinit { close(lock) }
 
     /// Whether a node is using the directory.

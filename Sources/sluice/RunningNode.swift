@@ -73,7 +73,7 @@ struct RunningNode {
         }
         self.linkCertificate = linkCertificate
         var ruleOptions = RuleDeployment.Options(configuration)
-        ruleOptions.isFirstRun = directory.isNew
+        ruleOptions.directoryAge = DataDirectoryAge(isNew: directory.isNew, createdAt: directory.createdAt)
         assembly = try NodeAssembly(
             configuration, file: file, environment: .process(), node: node, access: access, cluster: cluster,
             ruleOptions: ruleOptions, terminate: { kill(getpid(), SIGTERM) }, logger: logger)

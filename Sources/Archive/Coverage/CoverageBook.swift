@@ -21,7 +21,7 @@ package final class CoverageBook: Sendable {
     /// By archive.
     package var records: [CoverageRecord] { state.withLock { $0.records.values }.sorted { $0.archive < $1.archive } }
 
-    /// Reads the node's records, before any archive is opened. An archive without a readable one has an unknown past.
+    /// Reads the node's records, before any archive is opened. An archive without one has an unknown past.
     /// - Returns: why records could not be read.
     package func load(node: String, now: Int64) -> [ArchiveError] {
         var problems: [ArchiveError] = []
@@ -30,6 +30,7 @@ package final class CoverageBook: Sendable {
                 var record = CoverageRecord(archive: archive, node: node, earlier: .unknown, now: now)
                 do throws(ArchiveError) { record = try Self.read(Self.path(directory, node), archive) ?? record } catch
                 {
+                    record = CoverageRecord(archive: archive, node: node, earlier: .forgotten, now: now)
                     problems.append(error)
                 }
                 state.withLock { $0.records[archive] = record }

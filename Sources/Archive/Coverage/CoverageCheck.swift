@@ -57,6 +57,8 @@ package struct CoverageCheck {
     package private(set) var gaps: [CoverageGap] = []
     /// What the search has not asked for by name. It matters only if nothing is found.
     package private(set) var hints: [CoverageGap] = []
+    /// The gaps, and the time before the archives began, before distant ones are merged.
+    package private(set) var periods: [CoverageGap] = []
     /// False if it is unknown what a node recorded in a part of the period.
     package private(set) var isKnown = true
 
@@ -71,6 +73,7 @@ package struct CoverageCheck {
         for node in nodes { check(node) }
         noteStart(of: nodes.flatMap(\.records))
         let names = Set(nodes.map(\.name))
+        periods = findings.filter { !$0.isHint || $0.gap.cause == .notStarted }.map(\.gap)
         gaps = Self.merged(findings.filter { !$0.isHint }.map(\.gap), nodes: names)
         hints = Self.merged(findings.filter(\.isHint).map(\.gap), nodes: names).filter { [gaps] hint in
             !gaps.contains(where: hint.isSame)

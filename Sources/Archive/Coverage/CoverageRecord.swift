@@ -4,13 +4,14 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
     package enum State: String, Sendable, Codable, CaseIterable {
         case recording, disabled, removed
         case cannotRun = "cannot_run"
-        /// Only the first period has one of the following states. In this one, the node had received nothing yet.
+        /// Only the first periods have one of the following states. In this one, the node had received nothing yet.
         case idle
         case notStarted = "not_started"
         /// A version without coverage records ran the archive.
         case unknown
         case forgotten
 
+        var hasBegun: Bool { self != .idle && self != .notStarted }
         var hasEvents: Bool { [.recording, .disabled, .removed, .cannotRun].contains(self) }
     }
 
@@ -43,6 +44,8 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
     package var writtenUntil: Int64
     /// Whether a crash would lose queued rows.
     package var isVolatile = false
+    /// When the node's data directory was created.
+    package var nodeCreatedAt: Int64?
 
     /// - Parameter earlier: the state before `now`.
     package init(archive: String, node: String, earlier: State, now: Int64) {
@@ -102,6 +105,18 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
             let merged = losses.remove(at: later)
             return losses[earlier].mergeDistant(merged)
         }
+    }
+
+    /// The record of a node that received nothing before that time.
+    func idle(before time: Int64) -> CoverageRecord {
+        guard periods.first?.state == .notStarted, time > 0 else { return self }
+        var record = self
+        let hasGap = periods.dropFirst().first?.since ?? .max > time
+        record.periods.replaceSubrange(
+            0...0,
+            with: [Period(since: 0, state: .idle, events: [])]
+                + (hasGap ? [Period(since: time, state: .notStarted, events: [])] : []))
+        return record
     }
 
     /// The period at that time, and its end.

@@ -91,7 +91,7 @@ package struct SearchCoverage {
     private func records(of report: NodeReport, isAbsent: Bool, _ archive: String?, _ period: Range<Int64>)
         -> [CoverageRecord]
     {
-        let known = report.coverage ?? []
+        let known = (report.coverage ?? []).map(boundedByJoin) + (isAbsent ? [] : unstarted(on: report))
         let names = Set(known.map(\.archive) + report.archives.keys).filter { archive ?? $0 == $0 }
         return names.sorted().map { name in
             var record =
@@ -102,6 +102,30 @@ package struct SearchCoverage {
             record.losses += missingFiles(of: record, report, isAbsent: isAbsent, in: period)
             record.losses += deletions(of: record, report, isAbsent: isAbsent)
             return record
+        }
+    }
+
+    /// A node that joined a cluster with an archive has missed nothing before its data directory existed.
+    private func boundedByJoin(_ record: CoverageRecord) -> CoverageRecord {
+        guard let created = record.nodeCreatedAt else { return record }
+        let isLater = (running + absent).flatMap { $0.coverage ?? [] }.contains {
+            $0.archive == record.archive && $0.period(at: created)?.period.state.hasBegun == true
+        }
+        return isLater ? record.idle(before: created) : record
+    }
+
+    /// The archives that other nodes run, and that this one has never been able to start.
+    private func unstarted(on report: NodeReport) -> [CoverageRecord] {
+        guard let own = report.coverage, report.time < .max else { return [] }
+        let others = running.flatMap { $0.coverage ?? [] }.filter { other in
+            !own.contains { $0.archive == other.archive } && other.periods.last?.state == .recording
+        }
+        return Dictionary(grouping: others, by: \.archive).compactMap { archive, records in
+            records.compactMap(\.periods.last).max { $0.since < $1.since }.map { period in
+                var record = CoverageRecord(archive: archive, node: report.node, earlier: .idle, now: period.since)
+                record.enter(.cannotRun, events: period.events, during: period.since...period.since)
+                return record
+            }
         }
     }
 
@@ -141,7 +165,7 @@ package struct SearchCoverage {
                 guard case .listed(let target) = buckets[record.archive] else { return state.offloadedUntil }
                 return state.offloadedUntil(outside: target)
             }, of: record.archive, report, isAbsent)
-        let accounted = max(elsewhere, isAbsent ? latest(\.deletedUntil, of: record.archive, report, true) : 0)
+        let accounted = max(elsewhere, latest(\.deletedUntil, of: record.archive, report, isAbsent))
         let own = files.filter {
             $0.name.archive == record.archive && $0.name.node == record.node && $0.name.series == .rows
         }

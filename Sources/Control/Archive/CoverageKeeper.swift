@@ -8,6 +8,19 @@ import RuleFiles
 import Sinks
 import Synchronization
 
+/// Since when a node can have received messages.
+package struct DataDirectoryAge: Sendable {
+    /// Whether no node has used it before.
+    var isNew = false
+    /// Milliseconds since 1970.
+    var createdAt: Int64?
+
+    package init(isNew: Bool = false, createdAt: Int64? = nil) {
+        self.isNew = isNew
+        self.createdAt = createdAt
+    }
+}
+
 /// Keeps this node's coverage records up to date with its rules and its archives' queues. A thread reviews them every
 /// second. Any thread. [ADR-0052]
 final class CoverageKeeper: Sendable {
@@ -32,17 +45,16 @@ final class CoverageKeeper: Sendable {
 
     private let node: BrokerNode
     private let rules: ActiveRules
-    private let isFirstRun: Bool
+    private let directory: DataDirectoryAge
     private let startedAt: Int64
     private let logger: Logger
     private let state = Mutex(State())
     private let sleeper = Monitor()
 
-    /// - Parameter isFirstRun: whether the data directory is new.
-    init(node: BrokerNode, rules: ActiveRules, isFirstRun: Bool, logger: Logger) {
+    init(node: BrokerNode, rules: ActiveRules, directory: DataDirectoryAge, logger: Logger) {
         self.node = node
         self.rules = rules
-        self.isFirstRun = isFirstRun
+        self.directory = directory
         self.logger = logger
         startedAt = node.runtime.read().wall
     }
@@ -70,7 +82,8 @@ final class CoverageKeeper: Sendable {
         for (recording, actions) in defined {
             book.add(
                 CoverageRecord(
-                    archive: recording.archive, node: node.name, earlier: isFirstRun && isIdle ? .idle : .notStarted,
+                    archive: recording.archive, node: node.name,
+                    earlier: directory.isNew && isIdle ? .idle : .notStarted,
                     now: before))
             let sinks = actions.compactMap(rules.runtime.sink)
             let isResumed = changes.backlog.contains {
@@ -85,6 +98,7 @@ final class CoverageKeeper: Sendable {
                     recording.state == .recording && sinks.isEmpty ? .cannotRun : recording.state,
                     events: recording.events, during: change, idleSince: isIdle ? startedAt : nil)
                 record.actions = actions
+                record.nodeCreatedAt = record.nodeCreatedAt ?? directory.createdAt
                 record.isVolatile = record.isVolatile || sinks.contains { !$0.isStored }
             }
             state.withLock { $0.draining[recording.archive] = nil }

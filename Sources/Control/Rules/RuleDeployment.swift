@@ -20,8 +20,7 @@ package final class RuleDeployment: Sendable {
         package var readsFiles = true
         /// Whether a node that starts with invalid files is not ready until they are fixed.
         package var requiresValid = false
-        /// Whether no node has used the data directory before.
-        package var isFirstRun = false
+        package var directoryAge = DataDirectoryAge()
 
         package init(
             paths: [String], requiresPaths: Bool, testsOnLoad: RuleFileSettings.TestsOnLoad, nodeName: String,

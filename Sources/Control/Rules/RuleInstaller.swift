@@ -28,7 +28,7 @@ final class RuleInstaller: Sendable {
     init(node: BrokerNode, options: RuleDeployment.Options, environment: Environment, logger: Logger) {
         active = ActiveRules(node: node, options: options.sinks, logger: logger)
         compiler = RuleCompiler(options: options, environment: environment)
-        coverage = CoverageKeeper(node: node, rules: active, isFirstRun: options.isFirstRun, logger: logger)
+        coverage = CoverageKeeper(node: node, rules: active, directory: options.directoryAge, logger: logger)
         alarms = node.alarms
         self.logger = logger
     }

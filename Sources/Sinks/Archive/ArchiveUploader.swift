@@ -1,6 +1,7 @@
 import Archive
 import Buffers
 import Dispatch
+import Glibc
 import Logging
 import Synchronization
 
@@ -122,7 +123,7 @@ final class ArchiveUploader: @unchecked Sendable {
                 failedInARow = 0
             } catch {
                 // Retention may have deleted it.
-                guard !error.isMissing else { continue }
+                guard !error.isMissing || access(listed.file.path, F_OK) == 0 else { continue }
                 failures[listed.file.name] = (error.description, .now)
                 failedInARow += 1
                 guard !error.concernsBucket, failedInARow < Self.maxFailuresInARow else { throw error }

@@ -132,7 +132,8 @@ final class ReportBook: Sendable {
         hasher.combine(report.archives)
         for record in report.coverage ?? [] {
             hasher.combine(record.periods)
-            hasher.combine(record.losses)
+            // A loss that lasts changes in every round.
+            hasher.combine(record.losses.map(\.cause))
             hasher.combine(record.files)
         }
         hasher.combine([report.isFinal, report.endedAt == nil])

@@ -7,12 +7,18 @@ package struct AnswerCoverage {
     /// For an answer without rows.
     private var hints: [CoverageGap] = []
 
+    /// See ``CoverageCheck/periods``, like the next.
+    private(set) var periods: [CoverageGap] = []
+    private(set) var isKnown = true
+
     init() {}
 
     init(_ coverage: SearchCoverage, _ filter: ArchiveFilter) {
         // A message's trace records are searched together with its rows.
         guard filter.series != .trace || filter.id == nil else { return }
         let check = coverage.check(filter)
+        periods = check.periods
+        isKnown = check.isKnown
         guard let time = filter.publishedAt else {
             gaps = check.gaps.map(\.withMessage)
             hints = filter.series == .trace ? [] : check.hints.map(\.withMessage)

@@ -6,6 +6,15 @@ struct TraceCoverage {
         "No archive is running. To record messages, write `archive: {flow: {}}` into a rule file."
     private static let noArrival = "Its publishing is not in the archive"
 
+    /// The causes that a change of the archive's keys removes.
+    private static let unconfigured: Set<CoverageGap.Cause> = [
+        .topicNotRecorded, .topicPartlyRecorded, .eventNotRecorded, .selective,
+    ]
+    /// Those that can have cost a later step of a message that was archived.
+    private static let interruptions: Set<CoverageGap.Cause> = [
+        .disabled, .removed, .cannotRun, .queueFull, .expired, .failed, .unwritten, .stopped, .crashed,
+    ]
+
     private let coverage: SearchCoverage
     private let filter: ArchiveFilter
 
@@ -33,7 +42,7 @@ struct TraceCoverage {
         filter.events = [event]
         filter.topic = topic
         let check = coverage.check(filter)
-        guard !check.isKnown else { return check.gaps.allSatisfy { [.queued, .bucketNotSearched].contains($0.cause) } }
+        guard !check.isKnown else { return !check.gaps.contains { Self.unconfigured.contains($0.cause) } }
         // For a message from an earlier version, the present is the best guess.
         return coverage.recordings(of: nil).filter { $0.state == .recording }.flatMap(\.events).contains {
             $0.event == event && TopicFilters.cover($0.topics ?? [topic], topic)
@@ -44,7 +53,13 @@ struct TraceCoverage {
     /// - Parameter rows: all that the archives have of the message.
     func explain(_ rows: [ArchivedMessage], in trace: inout MessageTrace) {
         let arrival = rows.first(where: \.isArrival)
-        let gaps = AnswerCoverage(coverage, filter).gaps(isEmpty: arrival == nil)
+        var gaps = AnswerCoverage(coverage, filter).gaps(isEmpty: arrival == nil)
+        if let arrival, trace.steps.contains(where: { $0.outcome == "not recorded" }) {
+            var later = ArchiveFilter()
+            later.topic = arrival.topic
+            later.since = arrival.timestamp
+            gaps += coverage.check(later).gaps.filter { Self.interruptions.contains($0.cause) }.map(\.withMessage)
+        }
         if arrival == nil {
             trace.notes.append(gaps.isEmpty ? unexplainedAbsence(trace, hasRows: !rows.isEmpty) : Self.noArrival + ".")
         } else if let topic = arrival?.topic, arrival?.event == RecordedEvent.publish,
