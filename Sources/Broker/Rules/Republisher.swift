@@ -62,6 +62,8 @@ final class Republisher {
                 runner.counters.republished[index].success.add(1)
                 return noteFailure(of: runner, "the message came from this rule")
             }
+            // A past result must not replace the present one.
+            if made.retain, writer.isBackfilling { made.retain = false }
             // The copy of another broker's retained message must not outlive it.
             if made.retain, made.messageExpiryInterval == nil, let packet = (event as? SourceEvent)?.message?.packet,
                 packet.isRetained

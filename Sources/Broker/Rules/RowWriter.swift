@@ -38,6 +38,9 @@ final class RowWriter {
         templates = TemplateContext(arena: context.arena)
     }
 
+    /// Whether the event is a result of a backfill, or stems from one.
+    var isBackfilling: Bool { pending.stateInputs.bypassed != nil }
+
     /// The archives that record what becomes of the event's rows.
     @inline(__always)
     var archives: UInt64 { tracer.archives | replayArchives }

@@ -162,10 +162,7 @@ final class RuleEvaluator {
     /// A stateful rule's actions run later, for the results of its state.
     @inline(never)
     private func enqueue(_ runner: RuleRunner, _ inputs: InputWriter, event: any EventColumns, message: MessageView?) {
-        guard pending.stateInputs.bypassed?.insert(runner.rule.id) == nil else {
-            runner.counters.noResult.add(1)
-            return tracer.note(runner.rule, .heldBack, "a replay")
-        }
+        guard !isBypassed(runner) else { return }
         guard inputs.channel.rule.takesMatch(&context.random) else { return countSampled(runner, rows: rows.count) }
         do throws(EvaluationError) {
             try pending.stateInputs.add(
@@ -174,6 +171,14 @@ final class RuleEvaluator {
             runner.counters.passed.add(1)
             tracer.note(runner.rule, .passed, rows.count > 0 ? StateStep.inputDetail : "")
         } catch { failures.statementFailed(error, runner, event: event, message: message) }
+    }
+
+    /// The results of a backfill are past, and must not enter the live state of another rule.
+    private func isBypassed(_ runner: RuleRunner) -> Bool {
+        guard pending.stateInputs.bypassed?.insert(runner.rule.id) != nil else { return false }
+        runner.counters.noResult.add(1)
+        tracer.note(runner.rule, .heldBack, "a replay")
+        return true
     }
 
     private func countSampled(_ runner: RuleRunner, rows: Int) {
@@ -188,6 +193,11 @@ final class RuleEvaluator {
     private func pass(
         _ runner: RuleRunner, _ gate: RunnerGate, _ count: Int, event: any EventColumns, message: MessageView?
     ) {
+        if writer.isBackfilling, case let settings = gate.gate.settings,
+            settings.onChange != nil || settings.suppress != nil || settings.throttle != nil, isBypassed(runner)
+        {
+            return
+        }
         guard gate.gate.settings.takesSample(&context.random) else { return countSampled(runner, rows: count) }
         let record = writer.record
         let since = pending.hasPeers ? presence.since(of: message, clientID: record.clientID) : .min

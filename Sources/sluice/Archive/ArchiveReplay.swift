@@ -29,7 +29,7 @@ struct ArchiveReplay: NodeCommand {
     func run(on node: NodeSession) throws {
         let job = try watch(resume.map { try resume($0, on: node) } ?? start(on: node), node)
         try node.print(job, text: summary(of: job))
-        guard job.state == .done, job.skipped == 0, job.dropped ?? 0 == 0, job.backfill?.incomplete ?? 0 == 0 else {
+        guard job.state == .done, job.skipped == 0, job.dropped ?? 0 == 0, job.backfill?.isComplete != false else {
             throw ExitCode(1)
         }
     }
@@ -68,7 +68,7 @@ struct ArchiveReplay: NodeCommand {
         if job.state != .done { text += (job.error ?? "Cancelled.") + "\n" }
         if job.resumable == true { text += "To resume: sluice archive replay --resume \(job.id)\n" }
         // A cursor has no state.
-        let isUnfinished = job.state != .done && job.backfill == nil || job.replayed + job.skipped == limit
+        let isUnfinished = job.backfill == nil && (job.state != .done || job.replayed + job.skipped == limit)
         if isUnfinished, !job.dryRun, let cursor = job.cursor { text += "To continue, add: --cursor \(cursor)\n" }
         return text
     }

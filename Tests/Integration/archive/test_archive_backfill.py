@@ -266,7 +266,7 @@ def test_failures_are_counted_apart_from_the_live_rule(node):
 
 def test_republished_results_stay_out_of_live_state(node):
     done = ended(node, begin(node, PERIOD, to_rule="first"))
-    assert "the stateful rule second did not get the republished results" in done["notes"]
+    assert "the rule second has state, and did not get the republished results" in done["notes"]
     wait_for(lambda: len(sink_lines(node.data, "third")) == done["backfill"]["results"])
     assert (wait_for_state(node, "second")["inputs"], node.rule("second")["passed"]) == (0, 0)
 

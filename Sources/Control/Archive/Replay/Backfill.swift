@@ -34,6 +34,7 @@ final class Backfill {
     /// The last messages that the actions have republished. The next ones probably have the same subscribers.
     private var republished: [(topic: String, bytes: Int)] = []
     private var isProbing: Bool
+    private var hasSoughtFirstRow = false
     private var checkpointedAt = ContinuousClock.now
 
     /// Makes a new replay read what the rule takes.
@@ -128,10 +129,9 @@ final class Backfill {
         var reader = ReplayReader(filter, after: read.last ?? job.progress.after, job)
         while let page = try reader.next() {
             try job.checkStop()
-            if !isBeforePeriod {
-                job.progress.add(notes: page.notes)
-                state.period.add(page.holes, from: (read.last ?? job.progress.after)?.time ?? .min)
-            }
+            if !isBeforePeriod { job.progress.add(notes: page.notes) }
+            let holes = try page.holes + (page.isCoverageKnown ? [] : timeBeforeArchive())
+            state.period.add(holes, from: (read.last ?? job.progress.after)?.time ?? .min)
             for match in page.matches {
                 let isInPeriod = !isBeforePeriod && match.position.time < saved.period.until
                 if isInPeriod {
@@ -144,6 +144,20 @@ final class Backfill {
             if job.isSaveDue { try checkpoint() }
         }
         return nil
+    }
+
+    /// For an archive that has no record of its beginning. Later calls return nothing.
+    private func timeBeforeArchive() throws -> [BackfillPeriod.Hole] {
+        guard !exchange(&hasSoughtFirstRow, with: true), job.progress.after == nil else { return [] }
+        job.progress.add(notes: ["a version before 0.4 wrote a part of the period, and did not record its gaps"])
+        var filter = ArchiveFilter()
+        filter.archive = job.progress.filter.archive
+        var reader = ReplayReader(filter, after: nil, job)
+        while let page = try reader.next(limit: 1) {
+            try job.checkStop()
+            if let first = page.matches.first { return [.init(since: .min, until: first.position.time)] }
+        }
+        return []
     }
 
     private func waitForTurn(of match: ArchivePage.Match) throws {
@@ -183,6 +197,7 @@ final class Backfill {
 
     private var counts: BackfillCounts {
         var counts = state.counts
+        if job.progress.request.allowPartial != true { counts.gaps = state.period.gapCount }
         counts.results = job.progress.record.backfill?.results ?? 0
         return counts
     }
@@ -258,7 +273,9 @@ final class Backfill {
         progress.record.backfill?.results += count
         progress.restarts = 0
         progress.add(
-            notes: receipt.bypassedRules.sorted().map { "the stateful rule \($0) did not get the republished results" })
+            notes: receipt.bypassedRules.sorted().map {
+                "the rule \($0) has state, and did not get the republished results"
+            })
         if let error = receipt.error {
             progress.add(notes: ["an action failed with \(error); see on_error, or sluice ctl dlq list"])
         }

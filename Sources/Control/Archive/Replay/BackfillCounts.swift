@@ -8,7 +8,9 @@ package struct BackfillCounts: ControlMessage {
     package var late = 0
     /// Messages and results that the rule has failed on or rejected otherwise.
     package var failed = 0
-    /// The cause of the first of them.
+    /// Those among them that a bound of `state` has rejected, so that results are wrong or missing.
+    package var overLimit: Int?
+    /// The cause of the first failure.
     package var firstError: String?
     /// Windows that were left out. Each key counts.
     package var cutAtStart = 0
@@ -16,10 +18,17 @@ package struct BackfillCounts: ControlMessage {
     package var incomplete = 0
     /// Incomplete windows that `allow_partial` has let through.
     package var partial = 0
+    /// Periods of which the archive lacks rows, unless `allow_partial` accepts them.
+    package var gaps: Int?
     /// Times without any message in which alarms gave rows.
     package var pauses = 0
     /// Alarms that were firing at the end.
     package var firing = 0
+
+    /// Whether the results are those that the live rule would have given. A message that fails does so there too.
+    package var isComplete: Bool {
+        incomplete == 0 && gaps ?? 0 == 0 && overLimit ?? 0 == 0 && (failed == 0 || results > 0)
+    }
 
     var sentences: [String] {
         let parts: [(count: Int, noun: String, rest: String)] = [

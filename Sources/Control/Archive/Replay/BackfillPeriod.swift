@@ -30,15 +30,24 @@ struct BackfillPeriod: ControlMessage {
         }
     }
 
+    /// The holes within the period. The time before the archive's first row counts only if that is all of it.
+    var gapCount: Int {
+        holes.count { $0.until > since ?? .min && $0.since < until && ($0.since != .min || $0.until >= until) }
+    }
+
     /// The first hole that ends after this time.
     func hole(after time: Int64) -> Hole? { holes.first { $0.until > time } }
 
-    /// - Parameter grace: for how long after its end the window takes messages.
-    func verdict(on window: Range<Int64>, grace: Int64) -> Verdict {
+    /// - Parameters:
+    ///   - lead: for how long before its start a message would have changed it, as in a session.
+    ///   - grace: for how long after its end the window takes messages.
+    func verdict(on window: Range<Int64>, lead: Int64, grace: Int64) -> Verdict {
         guard window.upperBound > since ?? .min, window.lowerBound < until else { return .outside }
         guard window.lowerBound >= since ?? .min else { return .cutAtStart }
         guard window.upperBound <= until else { return .cutAtEnd }
-        guard let hole = hole(after: window.lowerBound), hole.since < window.upperBound + grace else { return .whole }
+        guard let hole = hole(after: window.lowerBound - lead), hole.since < window.upperBound + grace else {
+            return .whole
+        }
         return hole.since == .min && hole.until < window.upperBound ? .cutAtStart : .incomplete
     }
 }

@@ -91,8 +91,13 @@ final class BackfillState {
         while !apply(StateInput(.close, at: state.now), countsErrors: false) { output = Output() }
     }
 
+    /// A window that is not aligned begins with a message, so earlier ones decide where.
+    private var lead: Int64 { state.rule.compiled.hopLength == nil ? reach?.before ?? 0 : 0 }
+
     private func admits(_ window: Range<Int64>) -> Bool {
-        switch period.verdict(on: window, grace: min(reach?.after ?? 0, state.rule.settings.grace)) {
+        switch period.verdict(
+            on: window, lead: lead, grace: min(reach?.after ?? 0, state.rule.settings.grace))
+        {
         case .whole where !isClosing: return true
         case .incomplete where allowsPartial && !isClosing:
             counts.partial += 1
@@ -184,6 +189,7 @@ final class BackfillState {
         let rejection = StateRejection(rawValue: error.name)
         guard rejection != .late else { return counts.late += 1 }
         counts.failed += 1
+        if rejection == .limit { counts.overLimit = (counts.overLimit ?? 0) + 1 }
         // Viewers see it, and other explanations may quote the payload.
         counts.firstError = counts.firstError ?? error.name + (rejection == nil ? "" : ": \(error.explanation)")
     }

@@ -59,6 +59,17 @@ final class JobTable: Sendable {
         return job.record
     }
 
+    /// A job that waits for the node's start stays cancelled.
+    func cancel(_ id: String, _ plane: ControlPlane) throws(ControlError) {
+        let job = try job(id)
+        try state.withLock { state throws(ControlError) in
+            job.cancel()
+            guard let index = state.interrupted.firstIndex(where: { $0 === job }) else { return }
+            try job.save(job.saved, plane)
+            state.interrupted.remove(at: index)
+        }
+    }
+
     private func run(
         _ job: ReplayJob, from progress: ReplayProgress, in state: State, _ plane: ControlPlane, isAtStart: Bool = false
     ) throws(ControlError) {
@@ -125,6 +136,8 @@ final class JobTable: Sendable {
                     try run(job, from: progress, in: state, plane, isAtStart: true)
                     plane.logger.info("Resuming a replay.", metadata: ["replay.id": "\(job.id)"])
                 } catch {
+                    // With its ending, so that a later start does not resume it. If that fails, that start decides again.
+                    try? job.save(job.saved, plane)
                     plane.logger.warning(
                         "An interrupted replay waits for sluice archive replay --resume.",
                         metadata: ["replay.id": "\(job.id)", "replay.reason": "\(error)"])

@@ -117,7 +117,7 @@ package enum ReplayOperations {
 
     /// The job ends within a few seconds.
     package static let cancel = ControlOperation<Target, Done>.change("jobs.cancel", audit: \.id) { plane, _, job in
-        try plane.jobs.job(job.id).cancel()
+        try plane.jobs.cancel(job.id, plane)
         return Done()
     }
 }

@@ -7,6 +7,8 @@ struct ReplayReader {
         /// What the archive lacks.
         var notes: [String]
         var holes: [BackfillPeriod.Hole]
+        /// False if a version without coverage records has written a part of the period.
+        var isCoverageKnown: Bool
     }
 
     static let pageSize = 1000
@@ -48,18 +50,16 @@ struct ReplayReader {
         }
         if !matches.isEmpty { hasRows = true }
         let warnings = found.coverage.adding(to: page.warnings, isEmpty: isAtEnd && !hasRows)
-        return Page(matches: matches, notes: gaps + warnings, holes: holes(in: found))
+        return Page(
+            matches: matches, notes: gaps + warnings, holes: holes(in: found), isCoverageKnown: found.coverage.isKnown)
     }
 
     private func holes(in found: ArchivePages) -> [BackfillPeriod.Hole] {
-        // A search without a start is told of the archive's beginning only if it finds nothing.
-        let unrecorded =
-            found.coverage.gaps(isEmpty: false) + found.coverage.gaps(isEmpty: true).filter { $0.cause == .notStarted }
         // These may last for the whole period, in which no alarm would fire.
         let accepted: [CoverageGap.Cause] =
             allowsPartial ? [.selective, .topicPartlyRecorded, .topicNotRecorded, .eventNotRecorded] : []
         return found.gaps.map { .init(since: $0.since, until: $0.until.map { min($0, .max - 1) + 1 } ?? .max) }
-            + unrecorded.filter { !accepted.contains($0.cause) }.map {
+            + found.coverage.periods.filter { !accepted.contains($0.cause) }.map {
                 .init(since: $0.since ?? .min, until: $0.until ?? .max)
             }
     }

@@ -48,7 +48,8 @@ final class ReplayRun {
         let drops = finishPacing()
         if failure != nil { saveLastProgress() }
         let redacted = progress.record.redacted ?? 0
-        let warning = "warning: \(redacted) messages were redacted when they were archived, and lack the removed parts"
+        let warning =
+            "warning: \(redacted) messages were redacted when they were archived, and lack the removed parts; --archive selects another archive"
         return (failure, drops + (progress.record.backfill?.sentences ?? []) + (redacted > 0 ? [warning] : []))
     }
 
