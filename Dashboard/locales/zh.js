@@ -469,9 +469,9 @@ export default {
   "No faults": "无故障",
   "No listener is running.": "没有运行中的监听器。",
   "No outcome is recorded, and it is not queued.": "没有记录到结果，也不在队列中。",
-  "No outcome is recorded, and no leader that runs the rule has answered.":
-    "未记录结果，且运行该规则的 Leader 未响应。",
-  "No outcome is recorded, and the rule no longer has it.": "未记录结果，且它已不在规则中。",
+  "No outcome is recorded, and the rule's state could not be searched in full.":
+    "没有记录结果，且无法完整搜索该规则的状态。",
+  "No outcome is recorded, and it is in none of the rule's queues.": "没有记录结果，它也不在该规则的任何队列中。",
   "No queued rows are affected.": "不影响排队的记录。",
   "No requests of this action are recorded.": "此动作的请求不会被记录。",
   "No requests yet": "还没有请求",
@@ -857,7 +857,7 @@ export default {
   "The result differs from the saved rule's for {n} message.|The result differs from the saved rule's for {n} messages.":
     "有 {n} 条消息的结果与已保存的规则不同。",
   "The result is the same as the saved rule's for every message.": "所有消息的结果都与已保存的规则相同。",
-  "The rules forwarded it.": "已由规则转发。",
+  "The rules took it.": "已由规则接收。",
   "The search of the archive reached its time limit.": "查询消息归档已达到时间上限。",
   "The server answered with HTTP {status}.": "服务器返回了 HTTP {status}。",
   "The server. A change of its settings applies to all actions that use it.":

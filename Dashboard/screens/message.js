@@ -60,7 +60,7 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
   if (code === "dropped" && stage === "sink" && text === "purged") return t("The dead letter was purged.");
   if (code === "dropped") return reason(text);
   if (code === "not recorded") return t("No outcome is recorded, and it is not queued.");
-  if (code === "none") return t("The rules forwarded it.");
+  if (code === "none") return t("The rules took it.");
   if (code === "republished" || code === "replied")
     return [topicLink(text.slice(3, text.lastIndexOf(" as "))), " ", messageLink(message ?? "")];
   if (stage === "received" && message) return [t("Republished from"), " ", messageLink(message)];

@@ -58,7 +58,7 @@ final class Checkpointer {
         return true
     }
 
-    func write(_ state: StateOperator, _ cursor: InputCursor) throws(StateQueues.Interruption) {
+    func write(_ state: StateOperator, _ cursor: InputCursor, maxResultBytes: Int) throws(StateQueues.Interruption) {
         assert(inFlight == nil, "One checkpoint is in flight.")
         let stored = try queues.size(of: queues.checkpoints)
         if rewriteStart == nil,
@@ -78,6 +78,8 @@ final class Checkpointer {
             rewriteStart = nil
         }
         changes.remove(exchange(&removedInputs, with: cursor.position)..<cursor.position, from: queues.inputs)
+        // Behind a congested action, notes would fill the queue and stop the state. Traces say that they are missing.
+        if try queues.size(of: queues.results).bytes > maxResultBytes / 2 { state.notes.removeAll() }
         append(state.notes, after: NoteBlock.marker, blockBytes: NoteBlock.bytes, to: changes) { _ = $0.counted() }
         append(state.results, after: [], blockBytes: Self.resultBlockBytes, to: changes) { _ = StateResult(&$0) }
         let batch = RowLogBatch()

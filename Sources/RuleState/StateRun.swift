@@ -134,7 +134,7 @@ final class StateRun {
         }
         var due = try takeTurn(conditions, at: time)
         if checkpointDue <= time.now || state.isRewriting, !checkpointer.isInFlight {
-            try checkpointer.write(state, cursor)
+            try checkpointer.write(state, cursor, maxResultBytes: resultLimit)
             checkpointDue = .max
             checkpointedBytes = cursor.takenBytes
             checkpointedCounts = state.counters.held
@@ -169,8 +169,10 @@ final class StateRun {
         return close(at: time)
     }
 
+    private var resultLimit: Int { min(Self.maxResultBytes, state.rule.settings.maxQueueBytes) }
+
     private func takeInputs(recallsKeys: Bool, at time: ClockReading) throws(StateQueues.Interruption) -> Int64 {
-        let limit = min(Self.maxResultBytes, state.rule.settings.maxQueueBytes)
+        let limit = resultLimit
         guard try queues.size(of: queues.results).bytes < limit else {
             progress = .more
             return .max

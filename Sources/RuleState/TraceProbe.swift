@@ -8,7 +8,7 @@ package enum StatePlace: String, Sendable, Codable {
     case state
     /// Its outcome is on the way to the rule's actions and the archive.
     case results
-    /// It was not found, but the state is being loaded, or a queue cannot be read at present.
+    /// It was not found, but the state is being loaded, or a queue cannot be read in full.
     case unknown
     case nowhere
 }
@@ -22,8 +22,8 @@ struct TraceProbe {
     }
 
     private static let readBytes = 1 << 20
-    /// The search holds up all stateful rules, and an input queue may have a gigabyte.
-    private static let maxInputBytes = 16 << 20
+    /// The search holds up all stateful rules, and a queue may have a gigabyte.
+    private static let maxBytes = 16 << 20
     /// Milliseconds by which the inputs of several nodes may be out of order.
     private static let maxSkew: Int64 = 2000
 
@@ -49,18 +49,19 @@ struct TraceProbe {
             do throws(StateQueues.Interruption) {
                 if version.run?.hasUnconfirmed(where: matches) == true { return .results }
                 guard let queues = version.queues else { continue }
-                let results = try search(queues.results, of: queues, limit: .max)
+                let results = try search(queues.results, of: queues, limit: Self.maxBytes)
                 if results == .found { return .results }
-                if isMessage, try isAmongInputs(of: queues) { return .inputs }
-                if version.run == nil || results != .absent { place = .unknown }
+                let inputs = isMessage ? try search(queues.inputs, of: queues, limit: Self.maxBytes) : .absent
+                if isQueued(inputs) { return .inputs }
+                if version.run == nil || results != .absent || inputs != .absent { place = .unknown }
             } catch { place = .unknown }
         }
         return place
     }
 
     /// The queue is in order of time, so a message that is newer than the part that was searched is in the rest.
-    private func isAmongInputs(of queues: StateQueues) throws(StateQueues.Interruption) -> Bool {
-        switch try search(queues.inputs, of: queues, limit: Self.maxInputBytes) {
+    private func isQueued(_ inputs: Finding) -> Bool {
+        switch inputs {
         case .found: true
         case .absent: false
         case .stopped(let time): time.map { $0 - Self.maxSkew <= id.high } ?? false

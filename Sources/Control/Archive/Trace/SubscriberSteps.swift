@@ -21,6 +21,8 @@ struct SubscriberSteps {
     let recording: Recording
     /// Whether an action has taken a row of the message.
     let isForwarded: Bool
+    /// Whether a stateful rule has taken it.
+    let isInState: Bool
     /// Milliseconds since 1970.
     let now: Int64
 
@@ -53,6 +55,8 @@ struct SubscriberSteps {
         case "message.acked": step(row.clientid, "acknowledged", "")
         case "message.dropped" where row.reason == "no_subscribers" && isForwarded:
             step("", "none", "no subscribers, but the rules forwarded it")
+        case "message.dropped" where row.reason == "no_subscribers" && isInState:
+            step("", "none", "no subscribers, but a rule's state took it")
         case "message.dropped": step("", "dropped", row.reason)
         default: step(row.clientid, "dropped", row.reason)
         }

@@ -59,7 +59,8 @@ struct TraceAssembly {
         let recorded = try ruleSteps()
         let waiting = rows.arrival == nil ? presences.lazy.compactMap(ArrivalSteps.waiting).first : nil
         trace.topic = trace.topic ?? waiting?.topic
-        let subscribers = try subscriberSteps(isForwarded: recorded.isForwarded || state.isTaken)
+        let subscribers = try subscriberSteps(
+            isForwarded: recorded.isForwarded || state.steps.contains { $0.stage == .sink }, isInState: state.isTaken)
         trace.steps = ArrivalSteps.steps(rows.messages, rules: recorded.rules) + (waiting.map { [$0.step] } ?? [])
         trace.steps += addingAttempts(to: recorded.steps) + state.steps + subscribers
         let isUnpublished =
@@ -115,10 +116,10 @@ struct TraceAssembly {
 
     // MARK: Subscribers
 
-    private mutating func subscriberSteps(isForwarded: Bool) throws -> [Step] {
+    private mutating func subscriberSteps(isForwarded: Bool, isInState: Bool) throws -> [Step] {
         var subscribers = SubscriberSteps(
             rows: rows, holders: liveSteps.filter { $0.stage == .subscriber }, presences: presences,
-            downNodes: live.missingNodes, recording: recording, isForwarded: isForwarded,
+            downNodes: live.missingNodes, recording: recording, isForwarded: isForwarded, isInState: isInState,
             now: plane.node.runtime.read().wall)
         let steps = subscribers.steps
         guard steps.contains(where: { $0.outcome == "not recorded" }) else { return steps }
