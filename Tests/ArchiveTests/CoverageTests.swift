@@ -41,6 +41,34 @@ struct CoverageTests {
         }
     }
 
+    private static func report(_ node: String, recordingSince since: Int64?, created: Int64? = nil) -> NodeReport {
+        var report = NodeReport(node: node, instance: node, cluster: "1", isCore: true, time: start + 100 * hour)
+        report.coverage = [since].compactMap(\.self).map { since in
+            var record = CoverageRecord(archive: "flow", node: node, earlier: .notStarted, now: since)
+            record.enter(
+                .recording, events: [RecordedEvent(RecordedEvent.publish, topics: ["#"])], during: since...since)
+            record.nodeCreatedAt = created
+            return record
+        }
+        return report
+    }
+
+    @Test func `a node that joins late, or cannot start the archive, lacks only its own time`() {
+        let (start, hour) = (Self.start, Self.hour)
+        let first = Self.report("n1", recordingSince: start, created: start - hour)
+        var filter = ArchiveFilter()
+        filter.topic = "t"
+        filter.since = start + hour
+        func gaps(with other: NodeReport) -> [String] {
+            SearchCoverage(running: [first, other], absent: []).check(filter).gaps.map {
+                "\($0.cause.rawValue) \($0.nodes ?? []) \($0.since.map { ($0 - start) / hour } ?? -1)"
+            }
+        }
+        let joined = Self.report("n2", recordingSince: start + 51 * hour, created: start + 50 * hour)
+        #expect(gaps(with: joined) == [#"not_started ["n2"] 50"#])
+        #expect(gaps(with: Self.report("n2", recordingSince: nil)) == [#"cannot_run ["n2"] 0"#])
+    }
+
     /// The file of one hour.
     private static func file(_ number: Int) throws -> FileEntry {
         let first = start + Int64(number) * hour

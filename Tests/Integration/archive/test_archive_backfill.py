@@ -205,9 +205,11 @@ def node():
     )
     rules["first"] = {
         **window("tumblingwindow(hh, 1)"),
-        "actions": [{"republish": {"topic": "hours", "payload": "${.}"}}],
+        "actions": [{"republish": {"topic": "hours", "payload": "${.}", "retain": True}}],
     }
     rules["second"] = to_file("second", {"sql": 'SELECT acc_sum(payload.n) AS n FROM "hours"'})
+    rules["filtered"] = to_file("filtered", {"sql": 'SELECT payload.n AS n FROM "hours"', "suppress": {"for": "1h"}})
+    rules["unarchived"] = to_file("unarchived", {"sql": 'SELECT topic FROM "$SYS/none"', "silent": {"for": "1m"}})
     rules["third"] = to_file("third", {"sql": 'SELECT payload.n AS n FROM "hours"'})
     odd = [
         message(10**6 + n, SINCE + HOUR, "odd", payload)
@@ -257,6 +259,18 @@ def test_a_limit_ends_the_period(node):
     assert counts["results"] == len(whole)
 
 
+def test_the_window_in_which_an_earlier_version_began_the_archive_is_left_out(node):
+    assert READINGS[0].time % HOUR
+    done = ended(node, begin(node, {"until": START + HOUR}, to_rule="hourly", dry_run=True))
+    assert (done["backfill"]["results"], done["backfill"]["cut_at_start"] > 0) == (0, True)
+    assert any("did not record its gaps" in note for note in done["notes"])
+
+
+def test_an_alarm_for_topics_that_were_not_archived_is_no_success(node):
+    result = command(node, "archive", "replay", "--to-rule", "unarchived", "--since", "1s", check=False)
+    assert (result.returncode, "not archived" in result.stdout) == (1, True)
+
+
 def test_failures_are_counted_apart_from_the_live_rule(node):
     done = ended(node, begin(node, PERIOD, to_rule="failing"))
     assert (done["backfill"]["failed"], sink_lines(node.data, "failing")) == (2, [{"total": 1}])
@@ -268,6 +282,7 @@ def test_republished_results_stay_out_of_live_state(node):
     done = ended(node, begin(node, PERIOD, to_rule="first"))
     assert "the rule second has state, and did not get the republished results" in done["notes"]
     wait_for(lambda: len(sink_lines(node.data, "third")) == done["backfill"]["results"])
+    assert (node.rule("filtered")["passed"], node.ctl("retainer", "topics").stdout.count("hours")) == (0, 0)
     assert (wait_for_state(node, "second")["inputs"], node.rule("second")["passed"]) == (0, 0)
 
 
