@@ -59,6 +59,8 @@ package struct CoverageCheck {
     package private(set) var hints: [CoverageGap] = []
     /// The gaps, and the time before the archives began, before distant ones are merged.
     package private(set) var periods: [CoverageGap] = []
+    /// When the first of the archives began; nil if that is unknown.
+    package private(set) var start: Int64?
     /// False if it is unknown what a node recorded in a part of the period.
     package private(set) var isKnown = true
 
@@ -183,8 +185,8 @@ package struct CoverageCheck {
 
     /// A node that had received nothing has missed nothing, but a search that ends before all archives began cannot tell.
     private mutating func noteStart(of records: [CoverageRecord]) {
-        guard isKnown, !findings.contains(where: { $0.gap.cause == .notStarted }),
-            let start = records.compactMap({ $0.periods.dropFirst().first?.since }).min(), period.upperBound <= start
+        if isKnown { start = records.compactMap { $0.periods.first(where: \.state.hasBegun)?.since }.min() }
+        guard let start, period.upperBound <= start, !findings.contains(where: { $0.gap.cause == .notStarted })
         else { return }
         findings.insert(Finding(gap: CoverageGap(.notStarted, since: nil, until: start), isHint: false))
     }

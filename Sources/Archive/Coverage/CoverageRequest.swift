@@ -24,7 +24,10 @@ package struct CoverageRequest {
     var questions: [CoverageCheck.Question] {
         let topic = filter.topic
         if let sources = filter.sources {
-            return sources.filters.map { .init(event: RecordedEvent.publish, topic: $0) }
+            let filters = sources.filters.compactMap { filter in
+                topic == nil ? filter : topic.flatMap { TopicFilters.intersection(filter, $0) }
+            }
+            return filters.map { .init(event: RecordedEvent.publish, topic: $0) }
                 + sources.events.map { .init(event: $0, topic: nil) }
         }
         if let events = filter.events { return Set(events).map { .init(event: $0, topic: topic) } }

@@ -72,12 +72,18 @@ final class RuleEvaluator {
         writer.begin(record, kind: kind, key: key)
         let tracedID = set.archives && kind == .message ? message?.id : nil
         if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
-        for position in 0..<set.shortcuts {
+        // A later backfill would count a replayed result beside the live one.
+        let skipsArchives = tracedID != nil && writer.isBackfilling
+        for position in 0..<set.shortcuts where !skipsArchives {
             set.withMember(position) { archive(event, with: $0, message: message) }
         }
         var position = set.shortcuts
         set.group.evaluate(event, in: context, rows: rows) { _, outcome in
-            set.withMember(position) { finish($0, outcome, event: event, message: message) }
+            set.withMember(position) { runner in
+                if !skipsArchives || !runner.rule.onlyArchives {
+                    finish(runner, outcome, event: event, message: message)
+                }
+            }
             position += 1
         }
         guard let tracedID else { return }

@@ -283,6 +283,7 @@ def test_republished_results_stay_out_of_live_state(node):
     assert "the rule second has state, and did not get the republished results" in done["notes"]
     wait_for(lambda: len(sink_lines(node.data, "third")) == done["backfill"]["results"])
     assert (node.rule("filtered")["passed"], node.ctl("retainer", "topics").stdout.count("hours")) == (0, 0)
+    assert query(node, "--topic", "hours", *PUBLISHED) == []
     assert (wait_for_state(node, "second")["inputs"], node.rule("second")["passed"]) == (0, 0)
 
 
@@ -335,6 +336,7 @@ def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, clien
     wait_for(lambda: time.time() > first + 1.2)
     last = send(True)
     rules = {"seconds": window("tumblingwindow(ss, 1)"), "gone": {"sql": DEVICE, "silent": {"for": "1s"}}}
+    rules["steps"] = {"sql": 'SELECT lag(payload.temp) AS previous FROM "plant/+"'}
     broker.write_rules("state.yaml", rule_text(**{name: to_file(name, rule) for name, rule in rules.items()}))
     broker.ask("rules reload")
     times = [found["timestamp"] for found in query(broker, *PUBLISHED)]
@@ -351,6 +353,22 @@ def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, clien
     result = command(broker, "archive", "replay", "--to-rule", "seconds", "--allow-partial", "--dry-run")
     assert "Would send 2 results." in result.stdout and "may be wrong" in result.stdout
     assert ended(broker, begin(broker, {"until": times[1] + 1}, to_rule="gone"))["backfill"]["results"] == 0
+    stopped = ended(broker, begin(broker, to_rule="steps"), "failed")
+    assert (stopped["backfill"]["results"], "analytic functions" in stopped["error"]) == (1, True)
+    assert "Sent 2 results" in command(broker, "archive", "replay", "--resume", stopped["id"], "--allow-partial").stdout
+
+
+def test_a_new_node_has_no_past_and_a_whole_row_is_preferred_to_a_redacted_one(sluice, client):
+    broker = sluice(rules=archives(audit={"redact": ["temp"]}, flow={}))
+    client(broker).publish("plant/a", '{"temp": 7}', qos=1)
+    counting = 'SELECT count(*) AS n FROM "plant/+" GROUP BY tumblingwindow(mi, 10)'
+    empty = {"sql": counting, "window": {"emit_empty": True}}
+    rules = {"sum": {"sql": 'SELECT acc_sum(payload.temp) AS total FROM "plant/+"'}, "empty": empty}
+    broker.write_rules("state.yaml", rule_text(**{name: to_file(name, rule) for name, rule in rules.items()}))
+    broker.ask("rules reload")
+    assert ended(broker, begin(broker, to_rule="sum"))["redacted"] == 0
+    assert wait_for(lambda: sink_lines(broker.data, "sum")) == [{"total": 7}]
+    assert ended(broker, begin(broker, {"since": "1d"}, to_rule="empty", dry_run=True))["backfill"]["results"] <= 1
 
 
 def test_republished_results_wait_for_their_subscribers(sluice, client):

@@ -7,9 +7,10 @@ package struct AnswerCoverage {
     /// For an answer without rows.
     private var hints: [CoverageGap] = []
 
-    /// See ``CoverageCheck/periods``, like the next.
+    /// See ``CoverageCheck/periods``, like the next two.
     private(set) var periods: [CoverageGap] = []
     private(set) var isKnown = true
+    private(set) var start: Int64?
 
     init() {}
 
@@ -19,6 +20,7 @@ package struct AnswerCoverage {
         let check = coverage.check(filter)
         periods = check.periods
         isKnown = check.isKnown
+        start = check.start
         guard let time = filter.publishedAt else {
             gaps = check.gaps.map(\.withMessage)
             hints = filter.series == .trace ? [] : check.hints.map(\.withMessage)

@@ -38,9 +38,14 @@ final class Backfill {
     private var checkpointedAt = ContinuousClock.now
 
     /// Makes a new replay read what the rule takes.
-    static func prepare(_ progress: inout ReplayProgress, for rule: StatefulRule) {
+    static func prepare(_ progress: inout ReplayProgress, for rule: StatefulRule) throws(ControlError) {
         var filter = progress.filter
         if [filter.client, filter.topic, filter.id, filter.text, filter.condition].contains(where: { $0 != nil }) {
+            guard rule.settings.alarm?.table == nil else {
+                throw ControlError(
+                    .invalid,
+                    "with a filter, all other keys of silent.table would look silent\nNext: select only the period")
+            }
             progress.add(notes: ["the results count only the messages that the filter selects"])
         }
         var (topics, events) = ([String](), [String]())
@@ -130,9 +135,11 @@ final class Backfill {
         while let page = try reader.next() {
             try job.checkStop()
             if !isBeforePeriod { job.progress.add(notes: page.notes) }
-            let holes = try page.holes + (page.isCoverageKnown ? [] : timeBeforeArchive())
+            let holes = try page.holes + (page.coverage.isKnown ? [] : timeBeforeArchive())
             state.period.add(holes, from: (read.last ?? job.progress.after)?.time ?? .min)
+            state.period.began = state.period.began ?? page.coverage.start
             for match in page.matches {
+                try stopAtGap(before: match.position.time)
                 let isInPeriod = !isBeforePeriod && match.position.time < saved.period.until
                 if isInPeriod {
                     let handled = job.progress.handled + read.taken + read.damaged
@@ -144,6 +151,19 @@ final class Backfill {
             if job.isSaveDue { try checkpoint() }
         }
         return nil
+    }
+
+    /// What `lag` and the `acc_` functions remember would reach across the gap, and give wrong results after it.
+    private func stopAtGap(before time: Int64) throws {
+        guard rule.compiled.hasAnalytics, job.progress.request.allowPartial != true,
+            let gap = state.period.gaps.first, gap.since != .min, gap.since <= time
+        else { return }
+        try advance(to: gap.since)
+        try checkpoint()
+        throw ControlError(
+            .conflict,
+            "the archive lacks rows after this point, and the rule's analytic functions depend on them\n"
+                + "Next: resume with --allow-partial, or start a new replay after the gap")
     }
 
     /// For an archive that has no record of its beginning. Later calls return nothing.
@@ -197,7 +217,7 @@ final class Backfill {
 
     private var counts: BackfillCounts {
         var counts = state.counts
-        if job.progress.request.allowPartial != true { counts.gaps = state.period.gapCount }
+        if job.progress.request.allowPartial != true { counts.gaps = state.period.gaps.count }
         counts.results = job.progress.record.backfill?.results ?? 0
         return counts
     }

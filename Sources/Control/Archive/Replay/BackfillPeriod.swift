@@ -13,6 +13,8 @@ struct BackfillPeriod: ControlMessage {
     var since: Int64?
     /// Not included.
     var until: Int64
+    /// When the archives began. No timer runs before that.
+    var began: Int64?
     /// In order, and apart from each other.
     private(set) var holes: [Hole] = []
 
@@ -31,8 +33,8 @@ struct BackfillPeriod: ControlMessage {
     }
 
     /// The holes within the period. The time before the archive's first row counts only if that is all of it.
-    var gapCount: Int {
-        holes.count { $0.until > since ?? .min && $0.since < until && ($0.since != .min || $0.until >= until) }
+    var gaps: [Hole] {
+        holes.filter { $0.until > since ?? .min && $0.since < until && ($0.since != .min || $0.until >= until) }
     }
 
     /// The first hole that ends after this time.

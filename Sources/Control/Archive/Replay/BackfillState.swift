@@ -76,7 +76,8 @@ final class BackfillState {
 
     private func nextStep(to time: Int64) -> StateInput {
         guard !state.isClosed else {
-            return StateInput(.tick, at: max(1, min(time, period.since.map { $0 - (reach?.before ?? 0) } ?? time)))
+            let start = period.since.map { max($0 - (reach?.before ?? 0), period.began ?? .min) }
+            return StateInput(.tick, at: max(1, min(time, start ?? time)))
         }
         let hole = period.hole(after: state.now)
         if let hole, hole.since <= state.now { return StateInput(.resume, at: min(hole.until, time)) }

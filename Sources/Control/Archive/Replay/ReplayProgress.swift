@@ -53,7 +53,7 @@ struct ReplayProgress: ControlMessage {
         record.target =
             request.toTopic.map { "topic \($0)" } ?? request.toAction.map { "action \($0)" }
             ?? request.toRule.map { "rule \($0)" }
-        if let rule = try ReplayTarget(request, plane).statefulRule { Backfill.prepare(&self, for: rule) }
+        if let rule = try ReplayTarget(request, plane).statefulRule { try Backfill.prepare(&self, for: rule) }
     }
 
     static func checkPace(of request: ReplayRequest) throws(ControlError) {

@@ -7,8 +7,7 @@ struct ReplayReader {
         /// What the archive lacks.
         var notes: [String]
         var holes: [BackfillPeriod.Hole]
-        /// False if a version without coverage records has written a part of the period.
-        var isCoverageKnown: Bool
+        var coverage: AnswerCoverage
     }
 
     static let pageSize = 1000
@@ -45,13 +44,31 @@ struct ReplayReader {
                 .unavailable, gaps.joined(separator: "\n") + "\nNext: resume later, or allow a partial replay")
         }
         (after, isAtEnd) = (page.next, page.next == nil)
-        let matches = page.matches.filter { match in
+        let matches = Self.unredacted(page.matches).filter { match in
             !repeats.isRepeat(match) && start.map { $0 < match.position } ?? true
         }
         if !matches.isEmpty { hasRows = true }
         let warnings = found.coverage.adding(to: page.warnings, isEmpty: isAtEnd && !hasRows)
         return Page(
-            matches: matches, notes: gaps + warnings, holes: holes(in: found), isCoverageKnown: found.coverage.isKnown)
+            matches: matches, notes: gaps + warnings, holes: holes(in: found), coverage: found.coverage)
+    }
+
+    /// Gives a redacted row the content that another archive has of the same event.
+    private static func unredacted(_ matches: [ArchivePage.Match]) -> [ArchivePage.Match] {
+        func isRedacted(_ match: ArchivePage.Match) -> Bool { match.json.contains(#"\"redacted\":true}"#) }
+        // A row begins with its time, id, event and client.
+        func event(_ match: ArchivePage.Match) -> Substring? {
+            match.json.firstRange(of: #","username":"#).map { match.json[..<$0.lowerBound] }
+        }
+        guard Set(matches.map(\.position.archive)).count > 1, matches.contains(where: isRedacted) else {
+            return matches
+        }
+        let whole = Dictionary(matches.filter { !isRedacted($0) }.map { (event($0), $0.json) }) { first, _ in first }
+        return matches.map { match in
+            var match = match
+            if isRedacted(match), let json = whole[event(match)] { match.json = json }
+            return match
+        }
     }
 
     private func holes(in found: ArchivePages) -> [BackfillPeriod.Hole] {
