@@ -116,24 +116,22 @@ function notRecorded(howToRecord) {
 function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, coverage = [], recorded }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
-  const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
-  const incomplete = missing.length > 0 && notRecorded(t("Not all nodes answered."));
-  const unevaluated = skipped?.length !== 0 && notRecorded(t("Not all rules could be evaluated for it."));
-  const unpublished =
-    !steps.some((step) => step.outcome === "published") && h("p", { class: "muted" }, t("It has not been published."));
+  const arrivals = steps.filter((step) => step.stage === "received").map((step) => step.outcome);
+  const isUnpublished = arrivals.length > 0 && arrivals.every((code) => code === "delayed" || code === "refused");
+  // Each stage needs an element of its own.
+  const incomplete = () => missing.length > 0 && notRecorded(t("Not all nodes answered."));
   const none = (/** @type {string} */ stage, /** @type {string} */ text) =>
     !has(stage) &&
-    (incomplete ||
-      unknown ||
-      unpublished ||
-      (stage !== "subscriber" && unevaluated) ||
-      h("p", { class: "muted" }, text));
+    (incomplete() ||
+      (!has("received") && notRecorded(t("The message is not in the archive."))) ||
+      (stage !== "subscriber" && skipped?.length !== 0 && notRecorded(t("Not all rules could be evaluated for it."))) ||
+      h("p", { class: "muted" }, isUnpublished ? t("It has not been published.") : text));
   /** @type {[string, string, Child][]} */
   const stages = [
     [
       "received",
       t("Received"),
-      unknown && (incomplete || notRecorded(t("To record it, an archive's trigger must match its topic."))),
+      !has("received") && (incomplete() || notRecorded(t("To record it, an archive's trigger must match its topic."))),
     ],
     [
       "rule",
