@@ -519,7 +519,9 @@ def check_gap(world: World, topic: str, identifier: str, cause: str) -> None:
     found = world.search(topic=topic)
     assert (found["data"], cause in [gap["cause"] for gap in found["meta"]["coverage"]]) == ([], True), found
     reply = world.node().api.request("GET", f"messages/{identifier}")
-    assert reply.status == 404 and cause in reply.text, reply.text
+    # The trace is found while the webhook's log of requests has the message.
+    assert reply.status in (200, 404) and f'"cause":"{cause}"' in reply.text, reply.text
+    assert all(step["stage"] == "sink" for step in reply.value.get("steps", []))
 
 
 @fate
