@@ -18,7 +18,10 @@ final class DataDirectory: Sendable {
             let reason = cause.map { String(cString: strerror($0.code.rawValue)) } ?? "\(error)"
             throw Failure("cannot create the data directory \(path): \(reason); change node.data_dir")
         }
-        isNew = access(path + "/sluice.lock", F_OK) != 0
+        // A start that fails on the rule files leaves only the lock.
+        isNew =
+            access(path + "/sluice.lock", F_OK) != 0
+            || (try? FileManager.default.contentsOfDirectory(atPath: path)) == ["sluice.lock"]
         lock = open(path + "/sluice.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard lock >= 0 else {
             throw Failure(

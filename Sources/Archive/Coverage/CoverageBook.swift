@@ -70,23 +70,26 @@ package final class CoverageBook: Sendable {
         if isNew { try? save() }
     }
 
-    /// Expects the node's own files of rows from then on.
+    /// Expects the node's own files from then on.
     package func note(_ files: [FileEntry]) {
-        for (archive, files) in Dictionary(
-            grouping: files.filter { !$0.isCopy && $0.name.series == .rows }, by: \.name.archive)
-        {
-            update(archive) { record in record.files.add(files.filter { $0.name.node == record.node }) }
+        for (archive, files) in Dictionary(grouping: files.filter { !$0.isCopy }, by: \.name.archive) {
+            for (series, files) in Dictionary(grouping: files, by: \.name.series) {
+                update(archive) { record in
+                    let own = files.filter { $0.name.node == record.node }
+                    record[series].add(own)
+                }
+            }
         }
     }
 
     /// Before retention deletes a file that no bucket has.
     /// - Parameter key: of `retention`.
     func noteExpiry(of entry: FileEntry, by key: String, until time: Int64) {
-        guard !entry.isCopy, entry.name.series == .rows else { return }
+        guard !entry.isCopy else { return }
         update(entry.name.archive) { record in
             record.deletedUntil[key] = max(time, record.deletedUntil[key] ?? 0)
             guard entry.name.node == record.node else { return }
-            record.files.forget(through: entry.name.number)
+            record[entry.name.series].forget(through: entry.name.number)
         }
     }
 
@@ -103,7 +106,9 @@ package final class CoverageBook: Sendable {
         records.map { record in
             var record = record
             let known = earlier.first { $0.archive == record.archive && $0.node == record.node }
-            record.files = record.files.without(filesAfter: known?.files ?? FileLedger())
+            for series in ArchiveSeries.allCases {
+                record[series] = record[series].without(filesAfter: known?[series] ?? FileLedger())
+            }
             return record
         }
     }

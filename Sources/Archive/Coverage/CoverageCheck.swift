@@ -74,6 +74,7 @@ package struct CoverageCheck {
         self.period = period
         for node in nodes { check(node) }
         noteStart(of: nodes.flatMap(\.records))
+        if period.lowerBound > 0 { promoteNarrowings(in: nodes.flatMap(\.records)) }
         let names = Set(nodes.map(\.name))
         periods = findings.filter { !$0.isHint || $0.gap.cause == .notStarted }.map(\.gap)
         gaps = Self.merged(findings.filter { !$0.isHint }.map(\.gap), nodes: names)
@@ -98,10 +99,12 @@ package struct CoverageCheck {
             }
             if slices.contains(where: { [.unknown, .forgotten].contains($0.period.state) }) { isKnown = false }
             let intact = slices.filter { $0.period.state == .recording && $0.losses.isEmpty }.flatMap(\.period.events)
+            // A loss does not change what is configured.
+            let since = slices.map(\.period.since).max().flatMap { $0 > 0 ? $0 : nil }
             for question in questions {
                 let found =
                     slices.flatMap { interruptions(of: $0, for: question, besides: intact) }
-                    + omissions(of: slices, for: question, since: start > 0 ? start : nil, until: next)
+                    + omissions(of: slices, for: question, since: since, until: slices.compactMap(\.until).min())
                 for var finding in found {
                     finding.gap.nodes = [node.name]
                     findings.insert(finding)
@@ -181,6 +184,26 @@ package struct CoverageCheck {
         }
         gap.event = event
         return [Finding(gap: gap, isHint: isHint)]
+    }
+
+    /// An answer with rows of a topic suggests that it has all of them, so it names the times in which the topic was left out.
+    private mutating func promoteNarrowings(in records: [CoverageRecord]) {
+        let recorded = records.flatMap { record in
+            record.periods.filter { known in
+                known.state == .recording && known.since < period.upperBound
+                    && record.period(at: known.since)?.until ?? .max > period.lowerBound
+            }
+        }
+        let topics = Set(
+            recorded.flatMap(\.events).filter { $0.event == RecordedEvent.publish }.flatMap { $0.topics ?? [] })
+        for finding in findings
+        where finding.isHint && finding.gap.cause == .topicNotRecorded && finding.gap.topic == nil {
+            guard finding.gap.event == RecordedEvent.publish,
+                !topics.allSatisfy({ TopicFilters.cover(finding.gap.recorded ?? [], $0) })
+            else { continue }
+            findings.remove(finding)
+            findings.insert(Finding(gap: finding.gap, isHint: false))
+        }
     }
 
     /// A node that had received nothing has missed nothing, but a search that ends before all archives began cannot tell.

@@ -28,6 +28,12 @@ package struct CoverageGap: Sendable, Hashable, Codable {
         case deleted
         case otherBucket = "other_bucket"
         case bucketNotSearched = "bucket_not_searched"
+
+        /// Whether an archive that had begun stopped recording for a time, or lost rows that it had taken.
+        package var isInterruption: Bool {
+            [.disabled, .removed, .cannotRun, .queueFull, .expired, .failed, .unwritten, .stopped, .crashed].contains(
+                self)
+        }
     }
 
     package let cause: Cause

@@ -36,6 +36,7 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
     /// In a report, they include the rows that are still queued.
     package var losses: [CoverageGap] = []
     package var files = FileLedger()
+    package var traceFiles = FileLedger()
     /// By key of `retention`, the newest row that it has deleted.
     var deletedUntil: [String: Int64] = [:]
     /// The ids of the actions that last wrote it.
@@ -60,7 +61,8 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
     /// - Parameters:
     ///   - events: nil for those of the last period.
     ///   - change: when the rules changed. What was recorded only before or only afterwards counts as not recorded in it.
-    ///   - idleSince: set if the node has received nothing since then, so that it has missed nothing either.
+    ///   - idleSince: set if the node has received nothing since then, so that it has missed nothing either. A disabled
+    ///     period stays, since the node may have published delayed messages in it.
     package mutating func enter(
         _ state: State, events: [RecordedEvent]?, during change: ClosedRange<Int64>, idleSince: Int64? = nil
     ) {
@@ -70,7 +72,9 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
         let isWider =
             state == .recording && (last.state != .recording || last.events.allSatisfy { $0.isCovered(by: events) })
         var since = max(last.since, isWider ? change.upperBound : change.lowerBound)
-        while let idleSince, state == .recording, periods.count > 1, let start = periods.last?.since, start >= idleSince
+        while let idleSince, state == .recording, periods.count > 1, let start = periods.last?.since,
+            start >= idleSince,
+            periods.last?.state != .disabled
         {
             since = periods.removeLast().since
         }
@@ -105,6 +109,11 @@ package struct CoverageRecord: Sendable, Hashable, Codable {
             let merged = losses.remove(at: later)
             return losses[earlier].mergeDistant(merged)
         }
+    }
+
+    subscript(series: ArchiveSeries) -> FileLedger {
+        get { series == .rows ? files : traceFiles }
+        set { if series == .rows { files = newValue } else { traceFiles = newValue } }
     }
 
     /// The record of a node that received nothing before that time.

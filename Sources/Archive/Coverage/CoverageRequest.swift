@@ -8,6 +8,7 @@ package struct CoverageRequest {
     package var fileFilter: ArchiveFilter {
         var wider = ArchiveFilter()
         wider.archive = filter.archive
+        wider.series = filter.series
         wider.since =
             period.lowerBound > FileLedger.margin ? period.lowerBound - FileLedger.margin : nil
         wider.until = filter.until.map { min($0, 1 << 48) + FileLedger.margin }

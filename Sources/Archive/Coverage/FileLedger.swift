@@ -1,4 +1,4 @@
-/// The files of rows that one node has written to one archive, and that retention has not ended. A file that it lists and
+/// The files that one node has written to one series of an archive, and that retention has not ended. A file that it lists and
 /// that nobody has was deleted by somebody else. Times are milliseconds since 1970.
 ///
 /// The newest files have a run each. Older ones share runs, whose files have consecutive numbers and lie on consecutive

@@ -68,7 +68,7 @@ package struct SearchCoverage {
     package func check(_ filter: ArchiveFilter) -> CoverageCheck {
         let period = CoverageRequest(filter).period
         let nodes = (running.map { ($0, false) } + absent.map { ($0, true) }).compactMap { report, isAbsent in
-            let records = records(of: report, isAbsent: isAbsent, filter.archive, period)
+            let records = records(of: report, isAbsent: isAbsent, filter, period)
             return records.isEmpty
                 ? nil : CoverageCheck.Node(report.node, records: records, end: isAbsent ? report.time : nil)
         }
@@ -88,18 +88,18 @@ package struct SearchCoverage {
     }
 
     /// With retention and missing files among their losses.
-    private func records(of report: NodeReport, isAbsent: Bool, _ archive: String?, _ period: Range<Int64>)
+    private func records(of report: NodeReport, isAbsent: Bool, _ filter: ArchiveFilter, _ period: Range<Int64>)
         -> [CoverageRecord]
     {
         let known = (report.coverage ?? []).map(boundedByJoin) + (isAbsent ? [] : unstarted(on: report))
-        let names = Set(known.map(\.archive) + report.archives.keys).filter { archive ?? $0 == $0 }
+        let names = Set(known.map(\.archive) + report.archives.keys).filter { filter.archive ?? $0 == $0 }
         return names.sorted().map { name in
             var record =
                 known.first { $0.archive == name }
                 ?? CoverageRecord(archive: name, node: report.node, earlier: .unknown, now: 0)
             // The answer names the node that is down.
             if isAbsent { record.losses.removeAll { $0.cause == .queued } }
-            record.losses += missingFiles(of: record, report, isAbsent: isAbsent, in: period)
+            record.losses += missingFiles(filter.series ?? .rows, of: record, report, isAbsent: isAbsent, in: period)
             record.losses += deletions(of: record, report, isAbsent: isAbsent)
             return record
         }
@@ -156,7 +156,10 @@ package struct SearchCoverage {
         return [retention, offloaded].compactMap(\.self)
     }
 
-    private func missingFiles(of record: CoverageRecord, _ report: NodeReport, isAbsent: Bool, in period: Range<Int64>)
+    private func missingFiles(
+        _ series: ArchiveSeries, of record: CoverageRecord, _ report: NodeReport, isAbsent: Bool,
+        in period: Range<Int64>
+    )
         -> [CoverageGap]
     {
         guard let files, !(isAbsent && hasSilentNodes) else { return [] }
@@ -167,9 +170,9 @@ package struct SearchCoverage {
             }, of: record.archive, report, isAbsent)
         let accounted = max(elsewhere, latest(\.deletedUntil, of: record.archive, report, isAbsent))
         let own = files.filter {
-            $0.name.archive == record.archive && $0.name.node == record.node && $0.name.series == .rows
+            $0.name.archive == record.archive && $0.name.node == record.node && $0.name.series == series
         }
-        return record.files.missing(in: period, among: own).filter { $0.since ?? 0 > accounted }.map { gap in
+        return record[series].missing(in: period, among: own).filter { $0.since ?? 0 > accounted }.map { gap in
             var gap = gap
             gap.until = gap.until.map { min($0, max(report.time, (gap.since ?? 0) + 1)) }
             return gap

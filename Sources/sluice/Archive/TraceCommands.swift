@@ -70,7 +70,7 @@ struct TraceCommands: ParsableCommand {
                 guard isEmpty else { return }
                 throw ControlError(
                     .notFound,
-                    "the archive has no rows for this client since \(since)\nNext: look further back with --since; to record clients, write `archive: {flow: {}}` into a rule file"
+                    "the archive has no rows for this client since \(since)\nNext: look further back with --since; sluice archive ls shows what is recorded"
                 )
             }
         }

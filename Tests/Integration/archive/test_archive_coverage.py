@@ -175,6 +175,25 @@ def test_an_archive_that_is_added_later_and_one_of_an_earlier_version(sluice, cl
     assert ("coverage record cannot be read" in broker.output, causes(broker, since="1h")) == (True, [])
 
 
+def test_gaps_after_the_time_in_an_id_and_a_trigger_that_was_narrower(sluice, client):
+    broker = serve(sluice, rules=archives(flow={}))
+    since = moment()
+    client(broker, "reader").subscribe("t/#")
+    publisher = client(broker)
+    publisher.publish("t/1", "before", qos=1)
+    [row] = query(broker, "--text", "before")
+    assert trace(broker, row["id"])["coverage"] == []
+    edit(broker, flow={"trigger": "other"})
+    moment()
+    edit(broker, flow={})
+    assert [(gap["cause"], gap["recorded"]) for gap in gaps(broker, since=since)] == [("topic_not_recorded", ["other"])]
+    edit(broker, flow={"enable": False})
+    moment()
+    edit(broker, flow={})
+    assert [gap["cause"] for gap in trace(broker, row["id"])["coverage"]] == ["disabled"]
+    assert causes(broker, id=unknown_id(since)) == ["disabled"]
+
+
 def test_a_rule_with_an_archive_action(sluice, client):
     def rule(sql, **more):
         return {"sql": sql, "actions": ["archive:kept"], **more}
@@ -301,6 +320,7 @@ def test_objects_that_a_lifecycle_rule_has_deleted(sluice, client, request):
     for index in (0, 1, 3):
         del s3.stored[keys[index]]
     # A node remembers a listing for a minute.
+    assert command(broker, "archive", "query", check=False).returncode == 1
     broker.terminate()
     broker.start()
     assert [causes(broker, **period) for period in periods] == [["deleted"], ["deleted"], [], ["deleted"]]

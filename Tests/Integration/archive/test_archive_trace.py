@@ -215,7 +215,7 @@ def test_a_message_without_records_is_evaluated_again_and_says_so(sluice, client
     broker.terminate()
     shutil.rmtree(folder(broker) / "@trace")
     story = trace(broker.start(), identifiers(broker)[0])
-    assert any("no result for it: r." in note for note in story["notes"])
+    assert (story["recorded"], [gap["cause"] for gap in story["coverage"]]) == (False, ["deleted"])
     broker.terminate()
     # Version 0.2 wrote neither.
     for record in folder(broker).glob(".coverage-*"):

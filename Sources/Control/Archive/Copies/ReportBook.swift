@@ -134,7 +134,7 @@ final class ReportBook: Sendable {
             hasher.combine(record.periods)
             // A loss that lasts changes in every round.
             hasher.combine(record.losses.map(\.cause))
-            hasher.combine(record.files)
+            hasher.combine([record.files, record.traceFiles])
         }
         hasher.combine([report.isFinal, report.endedAt == nil])
         return hasher.finalize()

@@ -29,6 +29,18 @@ package struct AnswerCoverage {
         // A message that is found was recorded, but later rows about it may still be queued.
         gaps = coverage.backlogs(of: filter.archive, since: time).map(\.withMessage)
         hints = (check.gaps + check.hints).filter { $0.cause != .queued }.map(\.withMessage)
+        // A delayed message is archived when it is due.
+        let known = hints
+        hints += Self.interruptions(in: coverage, of: filter, since: time).filter { !known.contains(where: $0.isSame) }
+    }
+
+    /// Those that can have cost a row about a message after that time.
+    static func interruptions(in coverage: SearchCoverage, of filter: ArchiveFilter, since time: Int64) -> [CoverageGap]
+    {
+        var later = filter
+        later.id = nil
+        later.since = time
+        return coverage.check(later).gaps.filter(\.cause.isInterruption).map(\.withMessage)
     }
 
     /// For a folder without a node.

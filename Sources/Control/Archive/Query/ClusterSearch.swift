@@ -92,7 +92,8 @@ struct ClusterSearch {
     ) throws -> (value: Value, found: ArchivePages) {
         var wanted = wanted
         // Only a first page lists the files of the whole period.
-        wanted.checksFiles = wanted.settles && listsObjects && wanted.filter.series != .trace
+        wanted.checksFiles =
+            wanted.settles && listsObjects && (wanted.filter.series != .trace || wanted.filter.id == nil)
         var avoided: Set<QueryPlan.Source> = []
         var excluded: Set<String> = []
         for number in 1... {
@@ -109,7 +110,10 @@ struct ClusterSearch {
             let moved = attempt.pages.flatMap(\.page.moved)
             if number < Self.maxAttempts, known != (avoided.count, excluded.count) || !moved.isEmpty { continue }
             var found = ArchivePages(attempt.pages.map(\.page) + [inventory.notes])
-            if let name = moved.first {
+            // A listing of the bucket is cached, so planning again does not help.
+            if let name = moved.first(where: { name in inventory.objects.contains { $0.name == name } }) {
+                found.pages[found.pages.count - 1].damage.append("objects such as \(name) are no longer in the bucket")
+            } else if let name = moved.first {
                 found.pages[found.pages.count - 1].warnings.append(
                     "files such as \(name) were deleted during the search")
             }

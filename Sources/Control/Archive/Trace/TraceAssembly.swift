@@ -35,10 +35,11 @@ struct TraceAssembly {
             plane.rules.definitions.rule($0)?.state != nil
         }
         trace = evidence.trace
-        let coverage = try TraceCoverage(trace, isArchived: rows.arrival != nil, plane)
+        var coverage = try TraceCoverage(trace, isArchived: rows.arrival != nil, plane)
         let isWhole = trace.missingNodes.isEmpty && trace.gaps.isEmpty && trace.notes.isEmpty
         let hasRecord = state.records.contains { $0.event == "rules" }
-        let hadNoRules = !hasRecord && isWhole && rows.arrival.map(coverage.omitsEmptyRecord) == true
+        let hadNoRules =
+            try !hasRecord && isWhole && rows.arrival.map { try coverage.omitsEmptyRecord(of: $0, plane) } == true
         isRecorded = hasRecord || hadNoRules || state.isRow
         let probe = TraceOperations.Probe(
             id: id, topic: trace.topic, isRecorded: isRecorded, publishedAt: rows.arrival?.timestamp)
@@ -101,7 +102,11 @@ struct TraceAssembly {
 
     /// For a message without records, the sinks' latest requests are shown instead.
     private func addingAttempts(to steps: [Step]) -> [Step] {
-        let attempts = liveSteps.filter { $0.stage == .sink && $0.outcome != TraceResult.deadLetter.rawValue }
+        let settled = Set(
+            steps.filter { $0.stage == .sink && $0.outcome == TraceResult.delivered.rawValue }.map(\.subject))
+        let attempts = liveSteps.filter {
+            $0.stage == .sink && $0.outcome != TraceResult.deadLetter.rawValue && !settled.contains($0.subject)
+        }
         let attempted = Set(attempts.map(\.subject))
         return steps.filter { $0.outcome != "not recorded" || !attempted.contains($0.subject) } + attempts
     }
@@ -110,7 +115,7 @@ struct TraceAssembly {
         let rules = TopicSubscribers(plane.node).rules(of: topic).prefix(20).joined(separator: ", ")
         guard !rules.isEmpty else { return [] }
         return [
-            "These rules take its topic, but have no result for it: \(rules). They did not take it when it arrived, unless trace files have been deleted."
+            "These rules take its topic at present, but did not when it arrived: \(rules)."
         ]
     }
 

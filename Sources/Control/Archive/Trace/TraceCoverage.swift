@@ -10,13 +10,11 @@ struct TraceCoverage {
     private static let unconfigured: Set<CoverageGap.Cause> = [
         .topicNotRecorded, .topicPartlyRecorded, .eventNotRecorded, .selective,
     ]
-    /// Those that can have cost a later step of a message that was archived.
-    private static let interruptions: Set<CoverageGap.Cause> = [
-        .disabled, .removed, .cannotRun, .queueFull, .expired, .failed, .unwritten, .stopped, .crashed,
-    ]
 
     private let coverage: SearchCoverage
     private let filter: ArchiveFilter
+    /// The deleted trace files that would have the message's record.
+    private var lostRecords: [CoverageGap] = []
 
     /// Asks all nodes. Blocks.
     /// - Parameter isArchived: whether its arrival was found.
@@ -31,9 +29,19 @@ struct TraceCoverage {
         ).coverage
     }
 
-    /// Whether the lack of a record shows that no rule saw the message. Version 0.2 wrote no records. [ADR-0051]
-    func omitsEmptyRecord(of arrival: ArchivedMessage) -> Bool {
-        coverage.isRecording(on: arrival.node, at: arrival.timestamp)
+    /// Whether the lack of a record shows that no rule saw the message. Version 0.2 wrote no records, and trace files may have
+    /// been deleted. Blocks. [ADR-0051]
+    mutating func omitsEmptyRecord(of arrival: ArchivedMessage, _ plane: ControlPlane) throws -> Bool {
+        guard coverage.isRecording(on: arrival.node, at: arrival.timestamp) else { return false }
+        var records = ArchiveFilter()
+        records.series = .trace
+        records.since = arrival.timestamp
+        records.until = arrival.timestamp + 1
+        let inventory = try ArchiveInventory(
+            .init(filter: records, settles: false, checksFiles: true), plane, .local("trace"), excluding: [],
+            listsObjects: true)
+        lostRecords = inventory.coverage.check(records).gaps.filter { $0.cause == .deleted }.map(\.withMessage)
+        return lostRecords.isEmpty
     }
 
     /// Whether the archives recorded that event for the topic when the message arrived.
@@ -54,12 +62,13 @@ struct TraceCoverage {
     func explain(_ rows: [ArchivedMessage], in trace: inout MessageTrace) {
         let arrival = rows.first(where: \.isArrival)
         var gaps = AnswerCoverage(coverage, filter).gaps(isEmpty: arrival == nil)
-        if let arrival, trace.steps.contains(where: { $0.outcome == "not recorded" }) {
-            var later = ArchiveFilter()
-            later.topic = arrival.topic
-            later.since = arrival.timestamp
-            gaps += coverage.check(later).gaps.filter { Self.interruptions.contains($0.cause) }.map(\.withMessage)
+        // Nothing follows the drop of a message without subscribers.
+        let isOpen =
+            !rows.contains { $0.event == "message.dropped" } || trace.steps.contains { $0.outcome == "not recorded" }
+        if let arrival, isOpen {
+            gaps += AnswerCoverage.interruptions(in: coverage, of: filter, since: arrival.timestamp)
         }
+        gaps += lostRecords
         if arrival == nil {
             trace.notes.append(gaps.isEmpty ? unexplainedAbsence(trace, hasRows: !rows.isEmpty) : Self.noArrival + ".")
         } else if let topic = arrival?.topic, arrival?.event == RecordedEvent.publish,

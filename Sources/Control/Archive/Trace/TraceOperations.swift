@@ -1,3 +1,5 @@
+import Archive
+import ConfigSchema
 import JSONTree
 
 package enum TraceOperations {
@@ -21,8 +23,9 @@ package enum TraceOperations {
             trace = try TraceAssembly.trace(of: id, plane, caller)
         }
         guard !trace.steps.isEmpty || !trace.missingNodes.isEmpty else {
+            let losses = ArchiveGap.sentences(missing: [], gaps: trace.gaps) { Timestamp.rfc3339(milliseconds: $0) }
             throw ControlError(
-                .notFound, "nothing is known about this message\n" + trace.notes.joined(separator: "\n"),
+                .notFound, "nothing is known about this message\n" + (losses + trace.notes).joined(separator: "\n"),
                 details: ["coverage": JSONValue(try ControlJSON.encode(trace.coverage ?? [])) ?? .null])
         }
         return trace
