@@ -91,8 +91,9 @@ struct CoverageTests {
             var filter = ArchiveFilter()
             filter.since = period.lowerBound
             filter.until = period.upperBound
+            let listed = CoverageRequest(filter).fileFilter
             let present = files.filter {
-                !deleted.contains($0.name.number) && CoverageRequest(filter).fileFilter.mayMatch($0)
+                !deleted.contains($0.name.number) && listed.mayMatch($0)
             }
             let gaps = ledger.missing(in: period, among: present)
             #expect(gaps.isEmpty != deleted.contains(file.name.number), "file \(file.name.number)")
