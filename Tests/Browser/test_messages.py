@@ -191,7 +191,8 @@ def test_a_search_and_a_trace_say_when_the_archive_was_disabled(lone_node, open_
         lone_node.write_rules("archive.yaml", entry % is_enabled)
         lone_node.ask("rules reload")
         publish(lone_node, "t", [payload])
-    [gap] = lone_node.api.get("archive/coverage")["coverage"]
+    # A backlog is a gap too.
+    [gap] = wait_for(lambda: len(found := lone_node.api.get("archive/coverage")["coverage"]) == 1 and found)
     tab = open_tab(lone_node)
     tab.allow_status(404)  # the trace of an unknown message
     for place in (("messages",), ("messages", f"{gap['since']:016X}{'7' * 16}")):

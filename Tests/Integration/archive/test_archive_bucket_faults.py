@@ -22,8 +22,12 @@ def s3():
 
 
 def write_files(broker, publisher, numbers) -> None:
+    [sink] = [sink["id"] for sink in broker.ask("sinks list") if sink["id"].startswith("archive:")]
     for number in numbers:
         publisher.publish("t/1", str(number), qos=1)
+        broker.ask("archive rotate")
+        # That waits only a second for the row. A search would fill the cache of listings.
+        wait_for(lambda: (counts := broker.sink(sink))["queuing"] + counts["inflight"] == 0)
         broker.ask("archive rotate")
 
 
@@ -83,7 +87,7 @@ def test_a_service_without_conditional_writes_gets_files_and_keeps_its_objects(s
     s3.requests.clear()
     broker.start()
     wait_for(lambda: f"{other} exists with different content" in alarm_text(broker))
-    assert len(markers(broker)) == 2
+    wait_for(lambda: len(markers(broker)) == 2)
     assert [key for method, key in s3.requests if method == "PUT"] == []
 
 
@@ -113,7 +117,7 @@ def test_a_file_that_cannot_be_uploaded_holds_up_no_other(sluice, client, s3, fa
 
 
 def test_reads_and_listings_are_retried(sluice, client, s3):
-    broker = offloaded(sluice, client, s3, 3, connector={"transport_options": {"request_timeout": "2s"}})
+    broker = offloaded(sluice, client, s3, 3, connector={"transport_options": {"request_timeout": "5s"}})
     listing_faults = [(503, "SlowDown"), "cut", "cut without length", "reset"]
     s3.fault = in_turn(listing_faults, is_listing=True)
     assert (search(broker)[:2], listing_faults) == (([0, 1, 2], 0), [])
@@ -153,7 +157,7 @@ def test_an_unreadable_object_is_named_and_hides_no_other(sluice, client, s3):
 
 
 def test_a_silent_object_is_waited_for_once(sluice, client, s3):
-    broker = offloaded(sluice, client, s3, 4, connector={"transport_options": {"request_timeout": "1s"}})
+    broker = offloaded(sluice, client, s3, 4, connector={"transport_options": {"request_timeout": "5s"}})
     silent = row_keys(s3)[1]
     s3.fault = lambda request, key: "silence" if key == silent else None
     s3.requests.clear()
@@ -163,7 +167,7 @@ def test_a_silent_object_is_waited_for_once(sluice, client, s3):
 
 
 def test_a_silent_bucket_does_not_cost_a_timeout_for_each_object(sluice, client, s3):
-    broker = offloaded(sluice, client, s3, 6, connector={"transport_options": {"request_timeout": "1s"}})
+    broker = offloaded(sluice, client, s3, 6, connector={"transport_options": {"request_timeout": "5s"}})
     # With cached indexes, each object that times out ends a page of the query.
     assert search(broker)[:2] == (list(range(6)), 0)
     s3.fault = lambda request, key: "silence"

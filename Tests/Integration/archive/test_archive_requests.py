@@ -5,7 +5,7 @@ import json
 import pytest
 
 from support.api import serve, shared_cluster
-from support.archive import command
+from support.archive import command, wait_until_written
 from support.broker import free_port, to_yaml
 from support.http_receiver import FaultyReceiver
 from support.mqtt import Client
@@ -33,6 +33,8 @@ def nodes():
                     client.publish_all("orders/new", [str(status) for status in STATUSES], qos=1)
                     client.publish("orders/special", "200", qos=1)
             wait_for(lambda: len(nodes[0].api.get(PATH, limit=1000)["data"]) >= 3 * (len(STATUSES) + 1))
+            wait_for(lambda: len(nodes[0].api.get("actions/partly/requests")["data"]) >= 3)
+            wait_until_written(nodes[0])
             yield nodes
     finally:
         receiver.stop()
@@ -88,8 +90,12 @@ def test_a_period_in_which_the_action_s_topics_were_not_archived_is_named(sluice
     node.api.publish("other/1", "recorded")
     node.write_rules("rules.yaml", rules("#"))
     wait_for(lambda: node.api.get(PATH)["recording"]["extent"] == "all")
-    gaps = node.api.get(PATH)["meta"]["coverage"]
-    assert [(gap["cause"], gap["topic"], "until" in gap) for gap in gaps] == [("topic_not_recorded", "orders/#", True)]
+
+    def gaps():
+        return [(gap["cause"], gap.get("topic"), "until" in gap) for gap in node.api.get(PATH)["meta"]["coverage"]]
+
+    # The period is recorded after the rules are installed.
+    wait_for(lambda: gaps() == [("topic_not_recorded", "orders/#", True)], what=lambda: f"one gap, have {gaps()}")
 
 
 def test_the_command_lists_requests_and_continues(nodes):

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from support.api import brokers, serve, shared_cluster
-from support.archive import archives, command, parse, query
+from support.archive import archives, command, parse, query, wait_until_written
 from support.broker import run_sluice
 from support.mqtt import PINGREQ, Client, Will, packet, unique
 from support.waiting import wait_for
@@ -38,6 +38,7 @@ def nodes():
         for archive in ("flow", "second"):
             search = {"archive": archive, "events": ["client.disconnected"]}
             wait_for(lambda search=search: len(nodes[0].api.post("archive/query", search)["data"]) == 6)
+        wait_until_written(nodes[0])
         yield nodes
 
 

@@ -7,7 +7,7 @@ import duckdb
 import pytest
 
 from support.api import serve_cluster
-from support.archive import PUBLISHED, archives, command, finished_rows, folder, query, steps, trace
+from support.archive import PUBLISHED, archives, command, finished_rows, folder, query, steps, trace, wait_until_written
 from support.broker import to_yaml
 from support.cluster import KEEPING, cores, join, name
 from support.waiting import wait_for
@@ -253,6 +253,7 @@ def test_a_waiting_message_says_until_when_and_an_archive_of_everything_has_a_re
     for topic in ("$delayed/soon/t/1", "$delayed/86400/t/1"):
         publisher.publish(topic, "x", qos=1)
     [waiting] = broker.ask("delayed list")
+    wait_until_written(broker)
     text = command(broker, "trace", "message", waiting["msgid"], "--timezone", "UTC").stdout
     assert f"delayed until {waiting['expected_at'][:10]}" in text and "on t/1" in text and "Note" not in text
     [refused] = query(broker, "--event", "message.dropped")

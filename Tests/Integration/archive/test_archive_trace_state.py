@@ -8,7 +8,8 @@ import duckdb
 import pytest
 
 from support.api import serve, serve_cluster
-from support.archive import archives, command, folder
+from support.archive import archives, command, folder, wait_until_written
+from support.cluster import name as node_name
 from support.replication import log_leader
 from support.state import hook, rule_file, rule_text, wait_for_rows, wait_for_state
 from support.waiting import wait_for
@@ -86,7 +87,8 @@ def edit(tracer: Tracer, **changes) -> None:
 def test_each_kind_of_window_leads_to_its_rows(start):
     quick = {"window": {"grace": "50ms"}}
     tracer = start(
-        tumbling={"sql": window("tumbling", "tumblingwindow(ms, 200)"), **quick},
+        # A message that a stall delays past the grace would count in a later window than that of its id.
+        tumbling={"sql": window("tumbling", "tumblingwindow(ms, 200)"), "window": {"grace": "10s"}},
         hopping={"sql": window("hopping", "hoppingwindow(ms, 600, 200)"), **quick},
         having={"sql": window("having", "tumblingwindow(ms, 200)", "HAVING n > 5"), **quick},
         session={"sql": window("session", "sessionwindow(ms, 60000, 200)"), **quick},
@@ -134,6 +136,7 @@ def test_each_kind_of_window_leads_to_its_rows(start):
 
     text = command(tracer.node, "trace", "message", ids["having"]).stdout
     assert "counted: " in text and "selected nothing: HAVING was false" in text
+    wait_until_written(tracer.node)
     tracer.node.ctl("archive", "rotate")
     records = f"read_json('{folder(tracer.node)}/@trace/*/*/*.ndjson.zst')"
     found = duckdb.sql(f"SELECT step.result FROM (SELECT unnest(steps) AS step FROM {records} WHERE event = 'state')")
@@ -254,6 +257,7 @@ def test_only_the_windows_of_archived_messages_are_recorded(start):
     tracer.publishers["c1"].publish_all("t/unseen", [b"{}"] * 3, qos=1)
     wait_for_rows(tracer.receiver, 5)
     tracer.expect(identifier, "counted count", "row", DELIVERED)
+    wait_until_written(tracer.node)
     tracer.node.ctl("archive", "rotate")
     events = duckdb.sql(f"SELECT event FROM read_json('{folder(tracer.node)}/@trace/*/*/*.ndjson.zst')").fetchall()
     assert sorted(events) == [("outcome",), ("rules",), ("state",), ("state",)]
@@ -266,7 +270,11 @@ def test_another_leader_closes_the_window(cluster, client, faulty_receiver):
     leader = log_leader(nodes)
     first, second = [Tracer(node, client) for node in nodes if node is not leader]
     identifier = first.send("t")
-    second.expect(identifier, "counted count", "open window_open")
+    counted, _ = second.expect(identifier, "counted count", "open window_open")
+    # A stall may have caused an election meanwhile.
+    if counted["node"] != node_name(leader):
+        [leader] = [node for node in nodes if node_name(node) == counted["node"]]
+        first, second = [Tracer(node, client) for node in nodes if node is not leader]
     leader.terminate()
     second.expect(identifier, "counted count", "open window_open")
     first.send("t")

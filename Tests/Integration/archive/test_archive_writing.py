@@ -17,6 +17,7 @@ from support.archive import (
     payload,
     published,
     query,
+    wait_until_written,
 )
 from support.broker import to_yaml
 from support.rule_texts import sink_lines
@@ -38,6 +39,7 @@ def test_an_entry_that_needs_no_sql_has_the_rows_of_one_that_does(sluice, client
     named.publish("t/expiring", "with properties", qos=1, properties={0x02: 60})
     named.publish("other", "not archived", qos=1)
     anonymous.ping()
+    wait_until_written(broker)
 
     def messages(name):
         found = [row for row in finished_rows(broker, name) if row["id"]]

@@ -3,12 +3,15 @@
 import base64
 import contextlib
 import json
+import re
 import struct
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 from .broker import binary, run_sluice, to_yaml
+from .waiting import HANG_TIMEOUT
 
 COLUMNS = {
     "timestamp": int, "id": str, "event": str, "clientid": str, "username": str, "peerhost": str, "topic": str,
@@ -18,6 +21,9 @@ PUBLISHED = ("--event", "message.publish")
 BINARY = bytes(range(256))
 GBK = "温度正常".encode("gbk")
 FOOTER_BYTES = 48
+SEARCHES = {("archive", "query"), ("archive", "stats")}
+# A paused or failing archive has a reason after these words.
+BEHIND = re.compile(r"still queued, and the queue is not searched(?!:)")
 
 
 def archives(**entries) -> dict[str, str]:
@@ -70,10 +76,19 @@ def published(rows: list[dict]) -> list[dict]:
 
 
 def command(source, *arguments: str, check=True) -> subprocess.CompletedProcess:
-    """Runs a command for a broker or for a folder."""
+    """Runs a command for a broker or for a folder. A search waits only a second for queued rows, so it is repeated."""
     if isinstance(source, Path):
         return run_sluice(*arguments, "--dir", str(source), check=check)
-    return run_sluice(*arguments, "--config", str(source.config), check=check, env=source.environment)
+    end = time.monotonic() + HANG_TIMEOUT
+    while True:
+        result = run_sluice(*arguments, "--config", str(source.config), check=check, env=source.environment)
+        if arguments[:2] not in SEARCHES or not BEHIND.search(result.stderr) or time.monotonic() >= end:
+            return result
+
+
+def wait_until_written(broker) -> None:
+    """Until the files of all nodes have the rows so far. The API, a trace and a rotation wait only a second."""
+    command(broker, "archive", "stats", check=False)
 
 
 def query(source, *arguments: str) -> list[dict]:

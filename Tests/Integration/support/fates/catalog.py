@@ -452,7 +452,8 @@ def held_back(world: World, topic: str) -> None:
     client.disconnect()
     forwarded(first).has("rule", "changes", "passed").has("sink", "http:changes~1", "delivered")
     second.has("rule", "changes", "held back").dropped("no_subscribers")
-    first.id, second.id = (row["id"] for row in world.search(topic=topic, events=["message.publish"])["data"])
+    rows = wait_for(lambda: len(found := world.search(topic=topic, events=["message.publish"])["data"]) > 1 and found)
+    first.id, second.id = (row["id"] for row in rows)
 
 
 @fate
