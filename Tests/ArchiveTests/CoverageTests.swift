@@ -43,6 +43,7 @@ struct CoverageTests {
 
     private static func report(_ node: String, recordingSince since: Int64?, created: Int64? = nil) -> NodeReport {
         var report = NodeReport(node: node, instance: node, cluster: "1", isCore: true, time: start + 100 * hour)
+        report.hasBrokenRules = since == nil
         report.coverage = [since].compactMap(\.self).map { since in
             var record = CoverageRecord(archive: "flow", node: node, earlier: .notStarted, now: since)
             record.enter(

@@ -21,6 +21,8 @@ package struct NodeReport: Sendable, Codable {
     package var archives: [String: ArchiveState] = [:]
     /// Nil from a version without coverage records.
     package var coverage: [CoverageRecord]?
+    /// Whether some of its rules or actions cannot run on it, which may be an archive's.
+    package var hasBrokenRules: Bool?
     package var unfinished: [FileEntry] = []
     /// Nil on the way to a node that has the list with this ``digest``.
     package var finished: [FileEntry]?

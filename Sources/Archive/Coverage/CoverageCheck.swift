@@ -74,7 +74,9 @@ package struct CoverageCheck {
         self.period = period
         for node in nodes { check(node) }
         noteStart(of: nodes.flatMap(\.records))
-        if period.lowerBound > 0 { promoteNarrowings(in: nodes.flatMap(\.records)) }
+        if period.lowerBound > 0 {
+            promoteNarrowings(in: nodes.filter { $0.end ?? .max > period.lowerBound }.flatMap(\.records))
+        }
         let names = Set(nodes.map(\.name))
         periods = findings.filter { !$0.isHint || $0.gap.cause == .notStarted }.map(\.gap)
         gaps = Self.merged(findings.filter { !$0.isHint }.map(\.gap), nodes: names)

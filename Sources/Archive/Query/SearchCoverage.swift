@@ -116,7 +116,7 @@ package struct SearchCoverage {
 
     /// The archives that other nodes run, and that this one has never been able to start.
     private func unstarted(on report: NodeReport) -> [CoverageRecord] {
-        guard let own = report.coverage, report.time < .max else { return [] }
+        guard let own = report.coverage, report.hasBrokenRules == true else { return [] }
         let others = running.flatMap { $0.coverage ?? [] }.filter { other in
             !own.contains { $0.archive == other.archive } && other.periods.last?.state == .recording
         }

@@ -178,9 +178,9 @@ package struct MessageReplayer: Sendable {
         guard let rule = rules(target).first else { throw .invalidTarget }
         return try commit(target) { shard, receipt in
             let stage = shard.rules
+            stage.pending.stateInputs.bypassed = []
             let counters = stage.replayer.replay(results, through: rule)
             receipt.republished = stage.deferred.outlines
-            stage.pending.stateInputs.bypassed = []
             let derived = shard.pipeline.publishDeferred()
             stage.window.evaluateBacklog()
             receipt.sinks = rule.workers

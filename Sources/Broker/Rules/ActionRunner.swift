@@ -52,6 +52,10 @@ final class ActionRunner {
         switch action {
         case .sink(let appender, let use):
             if echoes.topic != nil, skipsEcho(row, at: place, appender, runner) { return }
+            // A later backfill would count a replayed result beside the live one.
+            if appender.archiveKey != 0, writer.kind == .message, writer.isBackfilling {
+                return runner.counters.guards[place.action].skipped.add(1)
+            }
             if repeats.hasJournaled, hasRowAlready(appender, of: message) {
                 return writer.skipRow(for: appender, of: runner.rule)
             }

@@ -72,18 +72,12 @@ final class RuleEvaluator {
         writer.begin(record, kind: kind, key: key)
         let tracedID = set.archives && kind == .message ? message?.id : nil
         if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
-        // A later backfill would count a replayed result beside the live one.
-        let skipsArchives = tracedID != nil && writer.isBackfilling
-        for position in 0..<set.shortcuts where !skipsArchives {
+        for position in 0..<set.shortcuts {
             set.withMember(position) { archive(event, with: $0, message: message) }
         }
         var position = set.shortcuts
         set.group.evaluate(event, in: context, rows: rows) { _, outcome in
-            set.withMember(position) { runner in
-                if !skipsArchives || !runner.rule.onlyArchives {
-                    finish(runner, outcome, event: event, message: message)
-                }
-            }
+            set.withMember(position) { finish($0, outcome, event: event, message: message) }
             position += 1
         }
         guard let tracedID else { return }
@@ -93,7 +87,7 @@ final class RuleEvaluator {
 
     @inline(__always)
     private func archive(_ event: any EventColumns, with runner: RuleRunner, message: MessageView?) {
-        if let archive = runner.archive, event === self.event, !repeats.hasJournaled,
+        if let archive = runner.archive, event === self.event, !repeats.hasJournaled, !writer.isBackfilling,
             let row = archive.row(of: self.event, at: writer.record.timestamp)
         {
             writer.append(row, to: archive.appender, archive.use)

@@ -27,6 +27,7 @@ final class CoverageKeeper: Sendable {
     private struct State {
         var isLoaded = false
         var isStopped = false
+        var hasBrokenRules = false
         var thread: NamedThread?
         var lastFailure: String?
         /// By archive, its counters when its record was last saved for their sake.
@@ -59,6 +60,7 @@ final class CoverageKeeper: Sendable {
         startedAt = node.runtime.read().wall
     }
 
+    var hasBrokenRules: Bool { state.withLock { $0.hasBrokenRules } }
     private var book: CoverageBook { rules.environment.coverage }
     private var now: Int64 { node.runtime.read().wall }
 
@@ -71,6 +73,7 @@ final class CoverageKeeper: Sendable {
         // A simulated node has no archive folder.
         guard node.hasThreads else { return try install() }
         if !state.withLock({ exchange(&$0.isLoaded, with: true) }) { load() }
+        state.withLock { $0.hasBrokenRules = !loaded.broken.isEmpty }
         let defined = loaded.definition.archiveRecordings
         guard !defined.isEmpty || !book.records.isEmpty else { return try install() }
         let hadSources = rules.sourceStatuses.contains { $0.received > 0 }

@@ -112,6 +112,7 @@ final class LocalArchive: Sendable {
         report.completeUntil -= Int64(oldest / .milliseconds(1)) + 100
         let (records, files) = try rules.environment.coverage.records(around: store.files)
         report.coverage = records
+        report.hasBrokenRules = coverage.hasBrokenRules
         report.setFiles(files.map(\.entry))
         report.archives = try store.states()
         return (report, files)

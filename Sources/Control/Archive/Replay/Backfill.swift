@@ -135,7 +135,9 @@ final class Backfill {
         while let page = try reader.next() {
             try job.checkStop()
             if !isBeforePeriod { job.progress.add(notes: page.notes) }
-            let holes = try page.holes + (page.coverage.isKnown ? [] : timeBeforeArchive())
+            // The period's own pages tell whether anything was missed before the archives began.
+            let isBeforeArchives = isBeforePeriod && until <= page.coverage.start ?? .min
+            let holes = try (isBeforeArchives ? [] : page.holes) + (page.coverage.isKnown ? [] : timeBeforeArchive())
             state.period.add(holes, from: (read.last ?? job.progress.after)?.time ?? .min)
             state.period.began = state.period.began ?? page.coverage.start
             for match in page.matches {
@@ -172,7 +174,9 @@ final class Backfill {
         job.progress.add(notes: ["a version before 0.4 wrote a part of the period, and did not record its gaps"])
         var filter = ArchiveFilter()
         filter.archive = job.progress.filter.archive
+        filter.until = saved.period.until
         var reader = ReplayReader(filter, after: nil, job)
+        reader.allowsPartial = true
         while let page = try reader.next(limit: 1) {
             try job.checkStop()
             if let first = page.matches.first { return [.init(since: .min, until: first.position.time)] }
@@ -217,7 +221,7 @@ final class Backfill {
 
     private var counts: BackfillCounts {
         var counts = state.counts
-        if job.progress.request.allowPartial != true { counts.gaps = state.period.gaps.count }
+        counts.gaps = job.progress.request.allowPartial == true ? nil : state.period.gaps.count
         counts.results = job.progress.record.backfill?.results ?? 0
         return counts
     }

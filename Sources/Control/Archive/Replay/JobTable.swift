@@ -137,7 +137,7 @@ final class JobTable: Sendable {
                     plane.logger.info("Resuming a replay.", metadata: ["replay.id": "\(job.id)"])
                 } catch {
                     // With its ending, so that a later start does not resume it. If that fails, that start decides again.
-                    try? job.save(job.saved, plane)
+                    if !state.isStopping { try? job.save(job.saved, plane) }
                     plane.logger.warning(
                         "An interrupted replay waits for sluice archive replay --resume.",
                         metadata: ["replay.id": "\(job.id)", "replay.reason": "\(error)"])

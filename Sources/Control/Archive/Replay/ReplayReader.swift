@@ -12,8 +12,8 @@ struct ReplayReader {
 
     static let pageSize = 1000
 
+    var allowsPartial: Bool
     private let search: ClusterSearch
-    private let allowsPartial: Bool
     private var filter: ArchiveFilter
     private let start: ArchivePosition?
     private var after: ArchivePosition?
