@@ -11,7 +11,7 @@ import zoneinfo
 import pytest
 
 from support.api import brokers
-from support.archive import PUBLISHED, archives, command, query
+from support.archive import PUBLISHED, archives, command, query, wait_until_written
 from support.cluster import KEEPING, cores
 from support.replays import begin, ended, job, message, write_history
 from support.rule_texts import sink_lines
@@ -289,8 +289,8 @@ def test_republished_results_stay_out_of_live_state(node):
 
 def test_results_equal_those_of_the_live_rules_on_any_node(cluster, client, faulty_receiver):
     cases = {
-        "windows": window("tumblingwindow(ms, 200)", grace="1s"),
-        "gone": {"sql": DEVICE, "silent": {"key": "${device}", "for": "1s"}},
+        "windows": window("tumblingwindow(ms, 200)", grace="6s"),
+        "gone": {"sql": DEVICE, "silent": {"key": "${device}", "for": "6s"}},
         "joins": {"sql": 'SELECT count(*) AS n FROM "$events/client/connected" GROUP BY countwindow(3)'},
     }
     receivers = {name: faulty_receiver() for name in cases}
@@ -305,6 +305,7 @@ def test_results_equal_those_of_the_live_rules_on_any_node(cluster, client, faul
         )
     wait_for(lambda: sum(found["n"] for found in rows(receivers["windows"])) == 150)
     wait_for(lambda: state(nodes[0], "gone").get("firing") == 3)
+    wait_until_written(nodes[0])
     for (name, receiver), node in zip(receivers.items(), nodes, strict=True):
         results = wait_for_state(node, name)["results"]
         live = wait_for_rows(receiver, max(1, results))
@@ -322,17 +323,21 @@ def test_results_equal_those_of_the_live_rules_on_any_node(cluster, client, faul
 
 
 def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, client):
-    broker = sluice(rules=archives(flow={}))
-    publisher = client(broker)
-
     def send(enable):
         broker.write_rules("archive.yaml", archives(flow={"enable": enable})["archive.yaml"])
         broker.ask("rules reload")
         publisher.publish("plant/a", '{"temp": 1}', qos=1)
         return time.time()
 
-    first = send(True)
-    send(False)
+    # The first message and the start of the gap must be in one window.
+    for _ in range(10):
+        broker = sluice(rules=archives(flow={}))
+        publisher = client(broker)
+        wait_for(lambda: time.time() % 1 < 0.3)
+        began, first = time.time(), send(True)
+        if int(send(False)) == int(began):
+            break
+        broker.terminate()
     wait_for(lambda: time.time() > first + 1.2)
     last = send(True)
     rules = {"seconds": window("tumblingwindow(ss, 1)"), "gone": {"sql": DEVICE, "silent": {"for": "1s"}}}
@@ -361,6 +366,7 @@ def test_a_time_that_was_not_archived_gives_no_window_and_no_alarm(sluice, clien
 def test_a_new_node_has_no_past_and_a_whole_row_is_preferred_to_a_redacted_one(sluice, client):
     broker = sluice(rules=archives(audit={"redact": ["temp"]}, flow={}))
     client(broker).publish("plant/a", '{"temp": 7}', qos=1)
+    wait_until_written(broker)
     counting = 'SELECT count(*) AS n FROM "plant/+" GROUP BY tumblingwindow(mi, 10)'
     empty = {"sql": counting, "window": {"emit_empty": True}}
     rules = {"sum": {"sql": 'SELECT acc_sum(payload.temp) AS total FROM "plant/+"'}, "empty": empty}

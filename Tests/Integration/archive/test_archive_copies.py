@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from support.api import serve_cluster
-from support.archive import archives, command, finished_files, folder, parse, query, steps, trace
+from support.archive import archives, command, finished_files, folder, parse, query, steps, trace, wait_until_written
 from support.cluster import KEEPING, cores, join, name, status, wait_for_nodes
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
@@ -85,6 +85,7 @@ def test_five_cores_have_three_copies_and_a_lower_setting_is_warned_of(cluster, 
 
     publisher = client(writer)
     publish(publisher, range(10))
+    wait_until_written(writer)
     writer.ctl("archive", "rotate")
     wait_for(lambda: len(spread("date=*/*/*.zst")) == 1)
     nodes.append(cluster("n5", config=KEEPING, rules=rules))

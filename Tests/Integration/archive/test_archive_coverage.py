@@ -24,8 +24,18 @@ def moment() -> str:
     return str(now)
 
 
+def search(broker, filters: dict) -> dict:
+    """Waits for an archive that is only behind."""
+
+    def settled():
+        page = broker.api.post("archive/query", filters)
+        return all(gap["cause"] != "queued" or gap.get("detail") for gap in page["meta"]["coverage"]) and page
+
+    return wait_for(settled)
+
+
 def gaps(broker, **filters) -> list[dict]:
-    return broker.api.post("archive/query", filters)["meta"]["coverage"]
+    return search(broker, filters)["meta"]["coverage"]
 
 
 def causes(broker, **filters) -> list[str]:
@@ -120,11 +130,12 @@ def test_periods_outlast_restarts_and_are_known_to_a_copy_of_the_folder(sluice, 
         since = moment()
         publisher.publish("t/1", "x", qos=1)
         periods.append((cause, {"since": since, "until": moment()}))
+        gaps(broker)
     broker.kill()
     stopped = {"since": moment(), "until": moment()}
     broker.start()
     for cause, period in periods:
-        page = broker.api.post("archive/query", {"topic": "t/1", **period})
+        page = search(broker, {"topic": "t/1", **period})
         assert (len(page["data"]), [gap["cause"] for gap in page["meta"]["coverage"]]) == (
             (0, [cause]) if cause else (1, [])
         )
@@ -219,7 +230,7 @@ def test_a_rule_with_an_archive_action(sluice, client):
     [
         ({"max_bytes": "64KB"}, "queue_full"),
         ({"max_bytes": "64KB", "on_full": "drop_newest", "mode": "memory"}, "queue_full"),
-        ({"max_age": "1s"}, "expired"),
+        ({"max_age": "5s"}, "expired"),
     ],
 )
 def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, cause):
@@ -241,7 +252,7 @@ def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, ca
     publisher.publish("t/1", "after", qos=1)
     broker.terminate()
     broker.start()
-    page = broker.api.post("archive/query", {"since": start, "until": end, "topic": "t/1", "limit": 1000})
+    page = search(broker, {"since": start, "until": end, "topic": "t/1", "limit": 1000})
     [gap] = page["meta"]["coverage"]
     assert (gap["cause"], gap["count"] + len(page["data"])) == (cause, 300)
     assert gaps(broker, since=end) == []
@@ -288,11 +299,15 @@ def test_rows_that_are_queued_when_their_archive_is_removed(sluice, client, is_r
 
 def write_files(broker, publisher, count: int) -> list[dict]:
     """Returns the period of each file."""
+    [sink] = [sink["id"] for sink in broker.ask("sinks list") if sink["id"].startswith("archive:")]
     periods = []
     for number in range(count):
         since = moment()
         publisher.publish("t/1", str(number), qos=1)
         periods.append({"since": since, "until": moment(), "topic": "t/1"})
+        broker.ask("archive rotate")
+        # That waits only a second for the row. A search would fill the cache of listings.
+        wait_for(lambda: (counts := broker.sink(sink))["queuing"] + counts["inflight"] == 0)
         broker.ask("archive rotate")
     return periods
 

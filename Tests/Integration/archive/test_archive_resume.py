@@ -8,12 +8,12 @@ import signal
 import pytest
 
 from support.api import serve
-from support.archive import archives, background, command
+from support.archive import archives, background, command, wait_until_written
 from support.cluster import KEEPING, cores, rule_ids
 from support.replays import begin, ended, job, message, write_history
 from support.rule_texts import sink_lines
 from support.state import hook, rule_text
-from support.waiting import HANG_TIMEOUT, wait_for
+from support.waiting import HANG_TIMEOUT, holds_for, wait_for
 
 START = 1_761_264_000_000
 COUNT = 3000
@@ -45,11 +45,11 @@ def test_a_crash_skips_nothing_and_repeats_rows_with_their_ids(sluice, faulty_re
     def received():
         return [item for request in list(receiver.accepted) for item in request.json]
 
-    identifier = begin(broker, rate=1500, **({"to_action": "http:r~1"} if target == "action" else {"to_rule": "r"}))
+    identifier = begin(broker, rate=500, **({"to_action": "http:r~1"} if target == "action" else {"to_rule": "r"}))
     wait_for(lambda: job(broker, identifier)["replayed"] > 0)
     broker.kill()
     done = ended(broker.start(), identifier)
-    assert "Resuming a replay." in broker.output
+    broker.wait_for_output("Resuming a replay.")
     wait_for(lambda: len({item["id"] for item in received()}) >= COUNT and broker.sink("http:r~1")["queuing"] == 0)
 
     def number(row):
@@ -69,8 +69,8 @@ def test_rows_in_memory_are_not_saved_as_sent(sluice, sql):
     broker = start(sluice, r={"sql": sql, "actions": [{"file": {"path": "out.jsonl"}}]})
     broker.ask("sinks pause", "file:r~1")
     identifier = begin(broker, to_rule="r")
-    wait_for(lambda: broker.sink("file:r~1")["queuing"] > 900)
-    assert broker.sink("file:r~1")["queuing"] <= 1000
+    wait_for(lambda: broker.sink("file:r~1")["queuing"] > 0)
+    holds_for(lambda: broker.sink("file:r~1")["queuing"] <= 1000, 1)
     broker.kill()
     broker.start().ask("sinks resume", "file:r~1")
     ended(broker, identifier)
@@ -83,6 +83,7 @@ def test_a_small_replicated_buffer_slows_a_replay_that_outlasts_its_node(cluster
     rule = {"sql": 'SELECT payload, acc_count(1) AS n FROM "t"', "actions": actions}
     first, second, _ = nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING, rules=archives(flow={}))
     client(first).publish_all("t", ["x" * 5000] * 300, qos=1)
+    wait_until_written(first)
     first.write_rules("r.yaml", rule_text(r=rule))
     first.ask("rules reload")
     wait_for(lambda: "r" in rule_ids(second))
@@ -111,8 +112,8 @@ def test_a_large_state_is_rewritten_and_restored(sluice):
     sql = """SELECT payload.n AS n, strlen(lag(payload.pad, 1, '') OVER (PARTITION BY payload.n mod 500)) AS size
         FROM "t" """
     broker = start(sluice, pad="x" * 4000, r={"sql": sql, "actions": [{"file": {"path": "out.jsonl"}}]})
-    identifier = begin(broker, to_rule="r", rate=1000, limit=COUNT)
-    wait_for(lambda: list((broker.data / "replays").glob("*.1.state")), 30)
+    identifier = begin(broker, to_rule="r", rate=500, limit=COUNT)
+    wait_for(lambda: list((broker.data / "replays").glob("*.[1-9]*.state")), 30)
     broker.terminate()
     ended(broker.start(), identifier)
     assert sink_lines(broker.data, "out") == [{"n": n, "size": 4000 if n >= 500 else 0} for n in range(COUNT)]
@@ -178,6 +179,7 @@ def test_the_api_and_damaged_files(sluice):
     broker = serve(sluice, rules=rules)
     for number in range(3):
         broker.api.publish("t", json.dumps({"n": number}), qos=1)
+    wait_until_written(broker)
     first, second = (begin(broker, to_rule="r", rate=0.001) for _ in range(2))
     for identifier in (first, second):
         wait_for(lambda identifier=identifier: job(broker, identifier)["replayed"] == 1)
