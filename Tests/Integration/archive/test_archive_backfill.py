@@ -13,7 +13,7 @@ import pytest
 from support.api import brokers
 from support.archive import PUBLISHED, archives, command, query, wait_until_written
 from support.cluster import KEEPING, cores
-from support.replays import begin, ended, job, message, write_history
+from support.replays import UNKNOWN_COVERAGE, begin, ended, job, message, write_history
 from support.rule_texts import sink_lines
 from support.state import hook, rows, rule_text, state, wait_for_rows, wait_for_state
 from support.waiting import wait_for
@@ -247,7 +247,8 @@ def test_the_command_says_what_was_left_out(node):
     period = ("--since", str(SINCE), "--until", str(UNTIL), "--dry-run")
     lines = command(node, "archive", "replay", "--to-rule", "hourly", *period).stdout.splitlines()
     assert lines[:2] == [f"Would replay {len(INSIDE)} messages.", f"Would send {len(CASES['hourly'][1]())} results."]
-    assert [(int(line.split()[0]), line.split(": ")[1].split()[0]) for line in lines[2:]] == [
+    assert lines[2] == UNKNOWN_COVERAGE
+    assert [(int(line.split()[0]), line.split(": ")[1].split()[0]) for line in lines[3:]] == [
         (cut(SINCE), "begun"),
         (cut(UNTIL), "still"),
     ]

@@ -5,7 +5,7 @@ import re
 
 from support.archive import archives, command
 from support.broker import ROOT, run_sluice
-from support.replays import message, write_history
+from support.replays import UNKNOWN_COVERAGE, message, write_history
 from support.state import reading, wait_for_rows, wait_for_state
 
 PAGE = (ROOT / "docs/guide/stateful-rules.md").read_text()
@@ -68,5 +68,7 @@ def test_a_replay_fills_in_the_past(sluice, client):
     watcher = client(broker.start())
     watcher.subscribe("mean/#", qos=1)
     words = re.search(r"\$ sluice (archive replay .*)", PAGE)[1].split()
-    assert command(broker, *words).stdout.splitlines() == shown("archive replay")
+    lines = command(broker, *words).stdout.splitlines()
+    lines.remove(UNKNOWN_COVERAGE)
+    assert lines == shown("archive replay")
     assert [json.loads(found.payload)["temp"] for found in watcher.receive(359)] == list(range(4, 1080, 3))

@@ -9,6 +9,9 @@ from .archive import folder
 from .broker import Sluice
 from .waiting import wait_for
 
+# What a backfill says of the files of `write_history`, which have no coverage record.
+UNKNOWN_COVERAGE = "a version before 0.4 wrote a part of the period, and did not record its gaps"
+
 
 def message(number: int, time: int, topic: str, payload: Any) -> dict:
     """A row of the archive."""
