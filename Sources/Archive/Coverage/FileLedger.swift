@@ -42,7 +42,9 @@ package struct FileLedger: Sendable, Hashable, Codable {
             let run =
                 entry.rows == nil
                 ? Run(first: number, last: number, earliest: entry.name.start, latest: Self.endOfHour(entry))
-                : Run(first: number, last: number, earliest: entry.earliest, latest: entry.latest)
+                : Run(
+                    first: number, last: number, earliest: Self.earliest(of: entry),
+                    latest: max(entry.latest, entry.name.start))
             if number > runs.last?.last ?? 0 {
                 if entry.rows ?? entry.length > 0 {
                     let previous = runs.last.map { Int($0.last) }
@@ -54,6 +56,11 @@ package struct FileLedger: Sendable, Hashable, Codable {
                 runs[index] = run
             }
         }
+    }
+
+    /// A file that was not written by a node may be named for an earlier second than that of its first row.
+    private static func earliest(of entry: FileEntry) -> Int64 {
+        entry.earliest < entry.name.start + 1000 ? entry.earliest : entry.name.start
     }
 
     private static func endOfHour(_ entry: FileEntry) -> Int64 {

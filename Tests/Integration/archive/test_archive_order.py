@@ -126,7 +126,7 @@ def test_a_statement_is_tried_on_the_newest_events_once_each(node):
     sql = f'SELECT payload.n AS n FROM "p/a", "p/b", "p/c" WHERE payload.n >= {MESSAGES - 10}'
     assert node.api.post("rules_try_archive", {"sql": sql, "limit": 100}) == {
         "read": 100, "passed": 10, "filtered": 90, "failed": 0, "rows": 10, "first_error": None, "complete": True,
-        "changed": None, "changes": [], "missing_nodes": [],
+        "changed": None, "changes": [], "missing_nodes": [], "coverage": [],
     }  # fmt: skip
     assert node.api.post("rules_try_archive", {"sql": sql, "limit": 10000})["read"] == MESSAGES
     failing = node.api.post("rules_try_archive", {"sql": 'SELECT payload.n FROM "odd"'})

@@ -29,6 +29,7 @@ package struct AnswerCoverage {
         // A message that is found was recorded, but later rows about it may still be queued.
         gaps = coverage.backlogs(of: filter.archive, since: time).map(\.withMessage)
         hints = (check.gaps + check.hints).filter { $0.cause != .queued }.map(\.withMessage)
+        guard check.gaps.isEmpty else { return }
         // A delayed message is archived when it is due.
         let known = hints
         hints += Self.interruptions(in: coverage, of: filter, since: time).filter { !known.contains(where: $0.isSame) }

@@ -62,10 +62,7 @@ struct TraceCoverage {
     func explain(_ rows: [ArchivedMessage], in trace: inout MessageTrace) {
         let arrival = rows.first(where: \.isArrival)
         var gaps = AnswerCoverage(coverage, filter).gaps(isEmpty: arrival == nil)
-        // Nothing follows the drop of a message without subscribers.
-        let isOpen =
-            !rows.contains { $0.event == "message.dropped" } || trace.steps.contains { $0.outcome == "not recorded" }
-        if let arrival, isOpen {
+        if let arrival, mayLackSteps(after: arrival, rows, trace) {
             gaps += AnswerCoverage.interruptions(in: coverage, of: filter, since: arrival.timestamp)
         }
         gaps += lostRecords
@@ -80,6 +77,15 @@ struct TraceCoverage {
         }
         trace.coverage = gaps
         trace.notes += gaps.map(\.message)
+    }
+
+    /// Whether an archive would have recorded more of it, had it not been interrupted later.
+    private func mayLackSteps(after arrival: ArchivedMessage, _ rows: [ArchivedMessage], _ trace: MessageTrace) -> Bool
+    {
+        if trace.steps.contains(where: { $0.stage != .subscriber && $0.outcome == "not recorded" }) { return true }
+        // Nothing follows the drop of a message without subscribers.
+        return !rows.contains { $0.event == "message.dropped" }
+            && ["delivery.dropped", "message.delivered"].contains { records($0, of: arrival.topic) }
     }
 
     private func unexplainedAbsence(_ trace: MessageTrace, hasRows: Bool) -> String {
