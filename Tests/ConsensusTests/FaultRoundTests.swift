@@ -130,6 +130,9 @@ import Testing
         let cluster = try await TestCluster.make(3)
         try await cluster.change(.transfer(to: 1)).get()
         #expect(await eventually { cluster[1]?.node.status.state == .leader })
+        // The other two may have committed its promotion, and only a voter asks for votes.
+        let promoted = try #require(cluster[1]?.node.status.lastIndex)
+        #expect(await eventually { cluster[3]?.node.status.appliedIndex ?? 0 >= promoted })
         cluster.stop(3)
         try await cluster.change(.remove(id: 3)).get()
         let term = cluster.leader?.status.term
