@@ -64,7 +64,8 @@ import Testing
         firstMesh.block(["n2@h", "n3@h", "r1@h"].map { NodeName($0) }, .silent)
         try await eventually("another leads") {
             fixture.nodes[1...2].contains { $0.status().hasQuorum && $0.store.state.members.count == 4 }
-                && fixture.meshes[1].peers.count == 2
+                // A link that is still to time out would pass for a new one below.
+                && fixture.meshes[1...].allSatisfy { $0.peers.count == 2 }
         }
         firstMesh.unblock()
         try await eventually("all are linked again") { fixture.meshes.allSatisfy { $0.peers.count == 3 } }
