@@ -137,7 +137,7 @@ package struct CoverageCheck {
         var found = slice.losses.map { Finding(gap: $0, isHint: false) }
         if let cause {
             let gap = CoverageGap(cause, since: slice.period.since > 0 ? slice.period.since : nil, until: slice.until)
-            // An archive that was given up does not burden all later searches of the others.
+            // A removed archive adds no remark to every later search of the others.
             let isReplaced = state == .removed && slice.until == nil && !intact.isEmpty
             let isVague = question.topic == nil || slice.period.events.isEmpty
             found.append(Finding(gap: gap, isHint: state == .forgotten || isReplaced && isVague))
