@@ -264,7 +264,7 @@ def test_a_fault_of_the_table_makes_no_dead_letter_and_names_no_value(start_seve
         "behind": (
             ", id int PRIMARY KEY DEFAULT 0); INSERT INTO @ VALUES ('old')",
             "duplicate key",
-            "BEGIN; DELETE FROM @; ALTER TABLE @ DROP id; COMMIT",
+            "BEGIN; LOCK @; DELETE FROM @; ALTER TABLE @ DROP id; COMMIT",
         ),
         "type": (
             "); ALTER TABLE @ ALTER v TYPE int USING 0",
