@@ -23,7 +23,7 @@ enum ViewerRedaction {
         "name", "description", "tags", "created_at", "last_modified_at", "sql", "trigger", "topics", "events",
         "deliveries", "when", "use", "kind", "type", "function", "args", "republish", "console", "file", "archive",
         "connector", "method", "max_retries", "retry", "buffer", "batch", "timeout", "circuit_breaker", "resource_opts",
-        "order", "order_key", "templates", "rate_limit", "success_status", "success_when", "retry_when",
+        "order", "order_key", "templates", "rate_limit", "senders", "success_status", "success_when", "retry_when",
         "idempotency_parameter",
         "compress", "scheme",
         "connect_timeout", "pool_size", "pool_type", "enable_pipelining", "http_version", "allow_hosts", "verify",

@@ -41,7 +41,7 @@ import Testing
 
     @Test func `a queue that follows the leader moves there, and stays in an outage and while it drains`() {
         var cluster = Cluster(queues: 1, holder: "b")
-        cluster.queues[0].followsLeader = true
+        cluster.queues[0].pinnedTo = "a"
         #expect(cluster.run(seconds: 600, draining: ["a"], unreachable: ["a"]) == 1)
         #expect(cluster.holders == ["a"])
     }

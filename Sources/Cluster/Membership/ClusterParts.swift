@@ -108,6 +108,8 @@ package enum ClusterFeatures {
     static let clusterTime: UInt32 = 8
     /// The session log numbers QoS 2 flows, and ties rows and delayed messages to them.
     package static let flowCommands: UInt32 = 8
+    /// A queue of rows may have several partitions, each with its own sender.
+    package static let partitions: UInt32 = 8
     /// Nodes tell each other their ``NodeFacts``.
     static let facts: UInt32 = 8
     /// The state has the members' intents.

@@ -110,7 +110,7 @@ final class SinkVersion: Sendable {
         self.destination = destination
         self.definition = definition
         format = RowFormat(
-            definition.renderer, order: definition.worker.order, content: content, origin: definition.originHash,
+            definition.renderer, settings: definition.worker, content: content, origin: definition.originHash,
             unpack: definition.unpack)
     }
 }

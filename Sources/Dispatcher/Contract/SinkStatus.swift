@@ -6,7 +6,7 @@ package struct SinkStatus: Sendable {
 
     package let name: String
     package let type: String
-    /// The sender's, if another node sends the rows.
+    /// That of the other senders, if this node has no failure of its own.
     package internal(set) var state = State.connecting
     /// Of this node's worker.
     package internal(set) var counters = SinkCounters()
@@ -14,8 +14,8 @@ package struct SinkStatus: Sendable {
     package internal(set) var bufferedBytes = 0
     /// The rows without an outcome on all nodes.
     package internal(set) var clusterRows = 0
-    /// The core that sends the replicated rows; nil outside a cluster.
-    package internal(set) var sender: String?
+    /// The cores that send the replicated rows; none outside a cluster.
+    package internal(set) var senders: [String] = []
     package internal(set) var limiter: QueueHealth.Limiter?
     /// Of the oldest row on this node.
     package internal(set) var oldestAge: Duration?
@@ -42,6 +42,7 @@ package struct SinkStatus: Sendable {
     package internal(set) var deliveries: DeliveryLog?
     package internal(set) var rules: [(ruleID: String, counters: SinkCounters)] = []
 
+    package var sender: String? { senders.first }
     package var id: String { "\(type):\(name)" }
 }
 

@@ -15,6 +15,8 @@ struct InboxBuffer {
     private(set) var rows = 0
     /// Of the rows that the worker has.
     var takenBytes = 0
+    /// Of the replicated rows of all senders, if there are several and the buffer blocks.
+    var queueBytes = 0
     /// False between two leases, when stored rows are missing from these counts.
     private(set) var hasAllRows = true
     /// Bytes that the worker is to drop.
@@ -154,9 +156,11 @@ struct InboxBuffer {
 
     /// Publishers go on once a fifth is free.
     mutating func updateCongestion(_ now: Int64) {
-        if settings.onFull != .block || isClosed || hasAllRows && bytes + takenBytes < settings.maxBytes / 5 * 4 {
+        if settings.onFull != .block || isClosed
+            || hasAllRows && max(bytes + takenBytes, queueBytes) < settings.maxBytes / 5 * 4
+        {
             congestedSince = 0
-        } else if congestedSince == 0, heldBytes > settings.maxBytes {
+        } else if congestedSince == 0, max(heldBytes, queueBytes) > settings.maxBytes {
             congestedSince = now
         }
     }

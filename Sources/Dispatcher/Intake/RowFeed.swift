@@ -18,6 +18,10 @@ final class RowFeed: @unchecked Sendable {
         /// All rows that the logs had when the lease began have been found.
         var isCaughtUp = false
         var readError: String?
+        /// While several cores send, what the whole queue has beyond `max_bytes`. For `drop_oldest`, see
+        /// ``LeaseScanner/ends(ofOldest:)``; for `drop_newest`, the bytes at the end of ``spans``.
+        var oldestEnds: [Int: UInt64] = [:]
+        var excessBytes = 0
     }
 
     private struct Shared {
@@ -39,16 +43,22 @@ final class RowFeed: @unchecked Sendable {
     private let queue: ActionQueue
     private let inbox: SinkInbox
     private let encoder: RowEncoder
+    private let maxBytes: Int
+    private let onFull: FullPolicy
     private let shared = Mutex(Shared())
     private var hasBatches = false
     private var isCaughtUp = false
     private var readError: String?
 
-    init(_ lease: QueueLease, of queue: ActionQueue, _ inbox: SinkInbox, _ format: RowFormat) {
+    init(_ lease: QueueLease, of queue: ActionQueue, _ inbox: SinkInbox, _ version: SinkVersion) {
         self.lease = lease
         self.queue = queue
         self.inbox = inbox
-        encoder = RowEncoder(format)
+        encoder = RowEncoder(version.format)
+        maxBytes = version.settings.maxBytes
+        onFull = version.settings.onFull
+        lease.scanner.follow(version.format.slotRule)
+        inbox.withBuffer { $0.queueBytes = 0 }
     }
 
     // MARK: The worker's side
@@ -88,7 +98,7 @@ final class RowFeed: @unchecked Sendable {
 
     private func remove(_ spans: [RowSpan]) {
         var rows = SettledRows()
-        for span in spans { rows.append(span.first, count: span.count) }
+        for span in spans { rows.append(span) }
         if !rows.isEmpty { lease.settle(rows) }
     }
 
@@ -106,7 +116,8 @@ final class RowFeed: @unchecked Sendable {
         readError = error
         switch result {
         case nil: return 0
-        case .complete: return hasDropped ? 1 : nil
+        // No event reports that the other senders have made room.
+        case .complete: return hasDropped ? 1 : !lease.slots.isAll && inbox.isCongested ? 20 : nil
         case .pending: return 1
         case .failed: return 100
         }
@@ -176,10 +187,13 @@ final class RowFeed: @unchecked Sendable {
     /// - Returns: nil if there are more rows.
     private func scan() -> ReadResult? {
         var spans: [RowSpan] = []
+        let skipped = lease.scanner.skippedBytes
         let result = lease.scanner.scan(uses: use, into: &spans)
-        let endsCatchUp = result == .complete && !exchange(&isCaughtUp, with: true)
-        guard !spans.isEmpty || endsCatchUp else { return result }
         let bytes = spans.reduce(0) { $0 + $1.bytes }
+        let excess =
+            lease.slots.isAll ? Arrivals() : excess(found: bytes, skipped: lease.scanner.skippedBytes - skipped)
+        let endsCatchUp = result == .complete && !exchange(&isCaughtUp, with: true)
+        guard !spans.isEmpty || endsCatchUp || !excess.oldestEnds.isEmpty else { return result }
         let isWanted = shared.withLock { shared in
             shared.credit -= bytes
             return shared.credit >= 0
@@ -189,10 +203,30 @@ final class RowFeed: @unchecked Sendable {
         let found = rows.flatMap { read(into: $0) == .complete ? $0 : nil }
         post { arrivals in
             arrivals.spans += spans
+            arrivals.oldestEnds = excess.oldestEnds
+            arrivals.excessBytes += excess.excessBytes
             if let found { arrivals.found.append(found) }
             if endsCatchUp { arrivals.isCaughtUp = true }
         }
         return result
+    }
+
+    /// Applies `max_bytes` to the rows of all senders. Each finds the same excess, and drops its own part of it.
+    /// - Parameters: the bytes of the new rows of this sender, and of the others.
+    private func excess(found: Int, skipped: Int) -> Arrivals {
+        let total = lease.scanner.sharedBytes
+        switch onFull {
+        case .dropOldest where total > maxBytes:
+            return Arrivals(oldestEnds: lease.scanner.ends(ofOldest: total - maxBytes))
+        case .dropNewest where total > maxBytes && found > 0:
+            let fraction = min(1, Double(total - maxBytes) / Double(found + skipped))
+            return Arrivals(excessBytes: Int(Double(found) * fraction))
+        case .block:
+            let isChanged = inbox.withBuffer { exchange(&$0.queueBytes, with: total) != total }
+            if isChanged, total > maxBytes || inbox.isCongested { inbox.wake() }
+            return Arrivals()
+        case .dropOldest, .dropNewest: return Arrivals()
+        }
     }
 
     private func read(into rows: LoadedRows) -> ReadResult {

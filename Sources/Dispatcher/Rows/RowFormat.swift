@@ -4,6 +4,7 @@ import RowQueue
 final class RowFormat: Sendable {
     let renderer: any RowRenderer
     let order: DeliveryOrder
+    let slotRule: SlotRule?
     /// See ``ActionIdentity/content``.
     let content: UInt64
     /// See ``ActionIdentity/origin``.
@@ -14,12 +15,13 @@ final class RowFormat: Sendable {
     let unpack: RowUnpacker?
 
     init(
-        _ renderer: any RowRenderer, order: DeliveryOrder, content: UInt64, origin: UInt64,
+        _ renderer: any RowRenderer, settings: WorkerSettings, content: UInt64, origin: UInt64,
         unpack: RowUnpacker?
     ) {
         self.unpack = unpack
         self.renderer = renderer
-        self.order = order
+        order = settings.order
+        slotRule = settings.slotRule
         self.content = content
         self.origin = origin
         storage = renderer.rowStorage
@@ -31,6 +33,7 @@ final class RowFormat: Sendable {
 
     var stored: QueueWriter.Format {
         QueueWriter.Format(
-            content: content, origin: origin, target: constantTarget ?? [], attemptMark: AttemptNumber.mark)
+            content: content, origin: origin, target: constantTarget ?? [], attemptMark: AttemptNumber.mark,
+            slotRule: slotRule)
     }
 }

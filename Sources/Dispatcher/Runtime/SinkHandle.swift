@@ -191,12 +191,14 @@ package final class SinkHandle: Sendable {
         status.deliveries = version.definition.responseClasses.isEmpty ? nil : deliveries
         addStoredRows(
             to: &status, hasAll: report.isCaughtUp && hasAllRows, hasLocalRows: hasLocalRows,
-            hasSharedRows: orders.feed?.lease.hasShared == true)
+            lease: orders.feed?.lease)
         return status
     }
 
-    /// Adds the rows that the worker does not have at present, and what the sender says.
-    private func addStoredRows(to status: inout SinkStatus, hasAll: Bool, hasLocalRows: Bool, hasSharedRows: Bool) {
+    /// Adds the rows that the worker does not have at present, and what the other senders say.
+    private func addStoredRows(to status: inout SinkStatus, hasAll: Bool, hasLocalRows: Bool, lease: QueueLease?) {
+        let isDivided = lease?.slots.isAll == false
+        let hasSharedRows = lease?.hasShared == true && !isDivided
         let view = queue.view
         let local = queue.localSize
         let taken = status.counters.queuing + status.counters.inflight - status.counters.inMemory
@@ -211,7 +213,9 @@ package final class SinkHandle: Sendable {
         status.counters.adopt(view.unattendedRows, bytes: 0)
         let elsewhere = view.peerRows + (hasSharedRows ? 0 : (view.sharedRows ?? 0) - view.unattendedRows)
         status.clusterRows = status.counters.queuing + status.counters.inflight + elsewhere
-        status.sender = queue.isReplicated ? view.sender : nil
+        // The shared rows include this sender's.
+        if isDivided { status.clusterRows = max(queue.clusterRows, status.clusterRows - elsewhere) }
+        status.senders = queue.isReplicated ? view.senders : []
         guard let remote = view.remote else { return }
         if status.state.reason == nil, remote.connection != .connecting { status.state = remote.connection }
         status.limiter = status.limiter ?? remote.limiter

@@ -27,14 +27,19 @@ struct BufferLimits {
     /// Drops the oldest rows that are not in flight.
     func dropOldest(bytes: Int) {
         let target = ledger.bytes - bytes
-        while ledger.bytes > target, let lane = scheduler.lanes.oldest() {
+        dropOldest { _ in ledger.bytes > target }
+    }
+
+    /// - Parameter isExcess: whether the row at that place is to be dropped too.
+    func dropOldest(while isExcess: (RowPlace) -> Bool) {
+        while let lane = scheduler.lanes.oldest(), lane.firstPlace.map(isExcess) == true {
             scheduler.lanes.endFirst(of: lane) { ledger.drop($0, by: .queueFull) }
         }
-        guard ledger.bytes > target else { return }
-        for delivery in scheduler.waiting.all.sorted(by: { $0.queuedAt < $1.queuedAt }) where ledger.bytes > target {
+        let waiting = scheduler.waiting.all.filter { isExcess($0.rows[0].frame.place) }
+        for delivery in waiting.sorted(by: { $0.queuedAt < $1.queuedAt }) where isExcess(delivery.rows[0].frame.place) {
             scheduler.end(waiting: delivery) { ledger.drop($0, by: .queueFull) }
         }
-        while ledger.bytes > target, backlog.dropFirst() {}
+        while backlog.dropFirst(if: isExcess) {}
     }
 
     /// Ends the rows that are too old. Those on disk follow when they have been read.

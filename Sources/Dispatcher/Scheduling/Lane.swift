@@ -46,6 +46,8 @@ final class Lane {
 
     var oldest: Int64? { rows.first?.queuedAt ?? deferred.first?.queuedAt }
 
+    var firstPlace: RowPlace? { rows.first?.frame.place ?? deferred.first?.first }
+
     /// It has deferred rows already.
     func appendDeferred(_ span: RowSpan) { if !deferred[deferred.count - 1].join(span) { deferred.append(span) } }
 }

@@ -279,13 +279,16 @@ final class RowBacklog {
     }
 
     /// Drops the first row or span for lack of room.
-    /// - Returns: false if there is none.
-    func dropFirst() -> Bool {
+    /// - Returns: false if there is none, or it is to stay.
+    func dropFirst(if isExcess: (RowPlace) -> Bool) -> Bool {
         guard let entry = entries.first else { return false }
         switch entry {
-        case .span(let span): ledger.drop(span)
+        case .span(let span):
+            guard isExcess(span.first) else { return false }
+            ledger.drop(span)
         case .rows(let chunk):
             if let frame = chunk.first {
+                guard isExcess(frame.place) else { return false }
                 ledger.drop(frame, by: .queueFull)
                 chunkBytes -= frame.length
                 chunk.removeFirst()

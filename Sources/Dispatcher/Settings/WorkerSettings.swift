@@ -31,6 +31,15 @@ package enum FullPolicy: String, Sendable, CaseIterable {
     case block
 }
 
+/// How many cores send an action's replicated rows.
+package enum SenderCount: Sendable, Equatable {
+    /// All of them while one does not keep up.
+    case auto
+    case fixed(Int)
+
+    package static let limit = 7
+}
+
 package enum RetryJitter: String, Sendable, CaseIterable { case none, full, equal }
 
 package struct RetrySettings: Sendable {
@@ -106,6 +115,11 @@ package struct WorkerSettings: Sendable {
     /// Nil for no limit.
     package var maxAge: Duration? = .seconds(86_400)
     package var order = DeliveryOrder.client
+    /// The text of the template of ``DeliveryOrder/key(_:)``.
+    package var orderKey = ""
+    package var senders = SenderCount.fixed(1)
+    /// The maximum of connections, which the sink applies as ``Sink/maxInflight``.
+    package var poolSize: Int?
     /// The maximum of concurrent requests. Below it, the limit adapts to the receiver.
     package var inflightWindow = 100
     package var rateLimit: Rate?
@@ -132,4 +146,33 @@ package struct WorkerSettings: Sendable {
 
     package var replicates: Bool { isStored && replication != .never }
     package var requiresReplication: Bool { isStored && replication == .always }
+
+    /// Nil if one core has to send all rows.
+    var slotRule: SlotRule? {
+        switch order {
+        case .none: SlotRule(order: nil)
+        case .client: SlotRule(order: "client")
+        case .topic: SlotRule(order: "topic")
+        case .key: SlotRule(order: "key \(orderKey)")
+        case .total, .target: nil
+        }
+    }
+
+    var senderPolicy: SenderPolicy {
+        // One request that hangs must not stop a sender.
+        let most = slotRule == nil || !replicates ? 1 : max(1, min(inflightWindow, poolSize ?? .max) / 2)
+        if case .fixed(let count) = senders { return SenderPolicy(maxSenders: min(count, most)) }
+        // Shares of a rate limit are fixed, so it is divided only if one core may not reach it.
+        let needed = min(Double(SenderCount.limit), ((rateLimit?.perSecond ?? .infinity) / 5000).rounded(.up))
+        return SenderPolicy(maxSenders: min(max(1, Int(needed)), most), minBacklog: max(1000, 4 * batch.maxMessages))
+    }
+
+    /// The settings of a sender that has only those rows.
+    func share(for slots: SlotSet) -> WorkerSettings {
+        guard !slots.isAll else { return self }
+        var share = self
+        share.inflightWindow = slots.share(of: inflightWindow)
+        share.rateLimit = rateLimit.map { Rate(count: $0.count, per: $0.per / slots.fraction) }
+        return share
+    }
 }

@@ -34,7 +34,7 @@ final class DeliveryRun {
         self.inbox = inbox
         self.areMemoryRowsOlder = areMemoryRowsOlder
         let runtime = outlets.queues.runtime
-        settings = version.settings
+        settings = version.settings.share(for: feed.lease.slots)
         encoder = RowEncoder(version.format)
         ledger = RowLedger(
             settings, keepsExpiredRows: version.definition.keepsExpiredRows, replies: version.definition.reply != nil)
@@ -106,7 +106,11 @@ final class DeliveryRun {
             for part in rows.parts { adopt(part.span) }
             backlog.append(batch: rows, savedKey: key)
         }
-        let limit = settings.onFull == .dropNewest && backlog.isCaughtUp ? settings.maxBytes : .max
+        var limit = settings.maxBytes
+        if arrivals.excessBytes > 0 {
+            limit = arrivals.spans.reduce(ledger.bytes - arrivals.excessBytes) { $0 + $1.bytes }
+        }
+        if settings.onFull != .dropNewest || !backlog.isCaughtUp { limit = .max }
         var found = arrivals.found[...]
         var isFull = false
         for span in arrivals.spans {
@@ -120,6 +124,7 @@ final class DeliveryRun {
         }
         if let rows = arrivals.requested { backlog.absorb(rows, isRequested: true) }
         if arrivals.isCaughtUp { backlog.endCatchUp() }
+        if !arrivals.oldestEnds.isEmpty { limits.dropOldest { $0.position < arrivals.oldestEnds[$0.stream] ?? 0 } }
     }
 
     private func adopt(_ span: RowSpan) {

@@ -145,7 +145,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         // A bounded share, so that a sink whose writes block takes new rows and orders.
         let end = now + 100 * .millisecond
         while let sink = connection.sink, now < end {
-            run.scheduler.window.sinkLimit = sink.maxInflight
+            run.scheduler.window.sinkLimit = run.lease.slots.share(of: sink.maxInflight)
             guard let batch = run.nextBatch(now) else { break }
             let writes = run.runningWrites
             isWriting = true
@@ -206,7 +206,8 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         run.settle()
         let end = handover.quiesce(for: orders, running: version, isConnected: reporter.connection == .connected, now)
         guard run.runningWrites == 0 && !run.isSettling || now >= end else { return min(end, run.router.nextWake) }
-        if run.runningWrites > 0 { connection.close() }
+        // Idle connections would count against the pool of the next senders.
+        if run.runningWrites > 0 || run.lease.hasShared && version.settings.poolSize != nil { connection.close() }
         let carried = run.end()
         pacer = run.scheduler.window.pacer
         areMemoryRowsOlder = !version.settings.isStored && run.ledger.withdrawnRows == 0

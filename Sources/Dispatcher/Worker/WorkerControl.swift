@@ -154,6 +154,8 @@ final class WorkerControl: QueueReader {
     var isSending: Bool { state.withLock { $0.isSending } }
     var maxBytes: Int { state.withLock { $0.orders.version.settings.maxBytes } }
 
+    var senderPolicy: SenderPolicy { state.withLock { $0.orders.version }.settings.senderPolicy }
+
     var health: QueueHealth {
         let report = report
         let now = runtime.nanoseconds
@@ -172,7 +174,7 @@ final class WorkerControl: QueueReader {
             guard let version = state.awaitsLease.take() else { return false }
             // Under the inbox's lock, so that each stored row is either found by the scan or handed over.
             if lease.hasLocal { inbox.withBuffer { $0.scannedEnds = lease.scanner.localEnds() } }
-            state.orders.feed = RowFeed(lease, of: queue, inbox, version.format)
+            state.orders.feed = RowFeed(lease, of: queue, inbox, version)
             return true
         }
     }

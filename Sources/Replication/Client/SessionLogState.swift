@@ -38,6 +38,8 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let unverifiable = SessionLogState(rawValue: 1 << 24)
     /// The cluster may be below ``ClusterFeatures/flowCommands``.
     package static let lacksFlowCommands = SessionLogState(rawValue: 1 << 25)
+    /// The cluster has ``ClusterFeatures/partitions``.
+    static let knowsPartitions = SessionLogState(rawValue: 1 << 26)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.
@@ -47,6 +49,7 @@ package struct SessionLogState: OptionSet, Sendable {
         let all: [(SharedRowLog.Conditions, Bool)] = [
             (.replicated, contains(.replicated)), (.hasPeers, contains(.hasPeers)), (.served, contains(.served)),
             (.refusing, refusesWrites), (.behind, contains(.behind)), (.overfull, contains(.overfull)),
+            (.knowsPartitions, contains(.knowsPartitions)),
         ]
         return all.reduce([]) { $1.1 ? $0.union($1.0) : $0 }
     }

@@ -17,9 +17,12 @@ public struct RowPlace: BitwiseCopyable, Sendable, Hashable {
     @inlinable public var isShared: Bool { rawValue >> 63 != 0 }
     @inlinable public var stream: Int { Int(truncatingIfNeeded: rawValue >> 44) & (1 << 19 - 1) }
     @inlinable public var position: UInt64 { rawValue & (1 << 44 - 1) }
+
+    /// Another place in the same stream.
+    func moved(to other: UInt64) -> RowPlace { RowPlace(rawValue: rawValue - position + other) }
 }
 
-/// Consecutive stored rows of one use that are not in memory. It takes 24 bytes.
+/// Stored rows of one use that are not in memory, among 64 consecutive positions. It takes 32 bytes.
 package struct RowSpan: Sendable {
     private static let maxBytes: UInt32 = 64 << 10
     /// Nanoseconds by which a row may be younger than its span.
@@ -28,31 +31,51 @@ package struct RowSpan: Sendable {
     package let first: RowPlace
     /// Monotonic nanoseconds; 0 if only the rows themselves tell.
     package let queuedAt: Int64
+    /// A bit for each row, by its distance from the first.
+    private var rows: UInt64 = 1
     private var size: UInt32
-    private var useAndCount: UInt32
+    private let useIndex: UInt32
 
     package init(_ place: RowPlace, use: Int, bytes: Int, queuedAt: Int64 = 0) {
         first = place
         self.queuedAt = queuedAt
         size = UInt32(clamping: bytes)
-        useAndCount = UInt32(truncatingIfNeeded: use) << 8 | 1
+        useIndex = UInt32(truncatingIfNeeded: use)
     }
 
-    package var use: Int { Int(useAndCount >> 8) }
-    package var count: Int { Int(useAndCount & 255) }
+    package var use: Int { Int(useIndex) }
+    package var count: Int { rows.nonzeroBitCount }
     package var bytes: Int { Int(size) }
-    var positions: Range<UInt64> { first.position..<first.position + UInt64(count) }
+    private var width: UInt64 { UInt64(64 - rows.leadingZeroBitCount) }
 
-    package func hasSameRows(as other: RowSpan) -> Bool { first == other.first && count == other.count }
+    package func hasSameRows(as other: RowSpan) -> Bool { first == other.first && rows == other.rows }
+    func contains(_ position: UInt64) -> Bool { rows >> (position &- first.position) & 1 != 0 }
 
-    /// - Returns: false if `next` does not continue it.
+    /// The runs of consecutive positions.
+    var runs: [Range<UInt64>] {
+        var runs: [Range<UInt64>] = []
+        var rest = rows
+        while rest != 0 {
+            let start = rest.trailingZeroBitCount
+            let end = start + (~(rest >> start)).trailingZeroBitCount
+            runs.append(first.position + UInt64(start)..<first.position + UInt64(end))
+            rest &= .max << end
+        }
+        return runs
+    }
+
+    /// The positions to read: with those in between, unless they are most.
+    var reads: [Range<UInt64>] { width <= 8 * count ? [first.position..<first.position + width] : runs }
+
+    /// - Returns: false if `next` does not follow it closely.
     package mutating func join(_ next: RowSpan) -> Bool {
-        guard first.isStored, next.first.rawValue == first.rawValue + UInt64(count), next.use == use,
-            count + next.count <= 255, bytes + next.bytes <= Self.maxBytes,
+        let distance = next.first.rawValue &- first.rawValue
+        guard first.isStored, distance >= width, distance <= 64 - next.width, next.use == use,
+            bytes + next.bytes <= Self.maxBytes,
             (queuedAt == 0) == (next.queuedAt == 0), next.queuedAt - queuedAt <= Self.maxAgeGap
         else { return false }
         size += next.size
-        useAndCount += UInt32(next.count)
+        rows |= next.rows << distance
         return true
     }
 }
@@ -75,6 +98,10 @@ package struct SettledRows: Sendable {
         } else {
             ranges.append(place.rawValue..<end)
         }
+    }
+
+    package mutating func append(_ span: RowSpan) {
+        for run in span.runs { append(span.first.moved(to: run.lowerBound), count: run.count) }
     }
 
     package mutating func removeAll() {

@@ -15,9 +15,15 @@ struct QueueCatalog: Sendable, Equatable {
         /// The id under which versions up to 0.2 stored its rows and dead letters, and the origin of its URL at that time.
         var releasedID: String?
         var releasedOrigin: UInt64 = 0
-        /// In the shared log: the streams that its action has had, and the core that sends its rows.
+        /// In the shared log: the streams that its action has had, and a lease for each partition of its rows.
         var streams: [StreamName] = []
-        var lease = Lease()
+        var leases = [Lease()]
+
+        /// What control records call a partition's lease.
+        func key(ofPartition partition: Int) -> UInt64 { key &+ UInt64(partition) }
+
+        /// Later than that of any of its leases.
+        var nextEpoch: UInt64 { (leases.map(\.epoch).max() ?? 0) + 1 }
     }
 
     struct Lease: Sendable, Equatable {
@@ -84,7 +90,7 @@ struct QueueCatalog: Sendable, Equatable {
         for index in removed {
             entries[index].removedAt = manifest.time
             if entries[index].isPaused == true { entries[index].isPaused = false }
-            entries[index].lease = Lease(epoch: entries[index].lease.epoch + 1)
+            entries[index].leases = [Lease(epoch: entries[index].nextEpoch)]
         }
         let last = Set(removed)
         entries = entries.indices.filter { !last.contains($0) }.map { entries[$0] } + removed.map { entries[$0] }
@@ -193,11 +199,18 @@ struct QueueCatalog: Sendable, Equatable {
             buffer.append(littleEndian: entry.removedAt ?? -1)
             buffer.append(flag: entry.isContested)
             buffer.append(entry.isPaused.map { $0 ? 2 : 1 } ?? 0 as UInt8)
-            for text in [entry.releasedID, entry.lease.holder, entry.lease.successor] {
+            for text in [entry.releasedID, entry.leases[0].holder, entry.leases[0].successor] {
                 buffer.append(optional: text.map { Array($0.utf8) })
             }
-            for number in [entry.releasedOrigin, entry.lease.epoch] { buffer.append(littleEndian: number) }
+            for number in [entry.releasedOrigin, entry.leases[0].epoch] { buffer.append(littleEndian: number) }
             buffer.append(list: entry.streams) { buffer.append(counted: $0.bytes) }
+        }
+        // The leases of further partitions, which exist from feature level 8 on.
+        for (index, entry) in entries.enumerated() {
+            for lease in entry.leases.dropFirst() {
+                for number in [UInt64(index), lease.epoch] { buffer.append(littleEndian: number) }
+                for text in [lease.holder, lease.successor] { buffer.append(optional: text.map { Array($0.utf8) }) }
+            }
         }
     }
 
@@ -206,21 +219,29 @@ struct QueueCatalog: Sendable, Equatable {
         clusterID = input.integer()
         generation = input.integer()
         installs = input.integer()
+        func text(_ input: inout StoredReader) -> String? {
+            input.optional().map { String(decoding: $0, as: UTF8.self) }
+        }
         entries = input.list { input in
-            func text() -> String? { input.optional().map { String(decoding: $0, as: UTF8.self) } }
             var entry = Entry(key: input.integer(), action: ActionIdentity(&input))
             let removedAt = input.integer(Int64.self)
             entry.removedAt = removedAt < 0 ? nil : removedAt
             entry.isContested = input.flag()
             let pause = input.byte()
             entry.isPaused = pause == 0 ? nil : pause == 2
-            entry.releasedID = text()
-            entry.lease.holder = text()
-            entry.lease.successor = text()
+            entry.releasedID = text(&input)
+            entry.leases[0].holder = text(&input)
+            entry.leases[0].successor = text(&input)
             entry.releasedOrigin = input.integer()
-            entry.lease.epoch = input.integer()
+            entry.leases[0].epoch = input.integer()
             entry.streams = input.list { StreamName(Array($0.counted())[...]) }.compactMap { $0 }
             return entry
+        }
+        while !input.isAtEnd, !input.hasFailed {
+            let index = input.integer(UInt64.self)
+            guard index < entries.count else { return nil }
+            let lease = Lease(epoch: input.integer(), holder: text(&input), successor: text(&input))
+            entries[Int(index)].leases.append(lease)
         }
         if input.hasFailed { return nil }
     }

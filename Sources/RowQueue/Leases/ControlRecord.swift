@@ -9,9 +9,12 @@ enum ControlRecord {
     /// Finds a queue for a stream that no manifest names.
     /// - owner: the action that a leader of version 0.2 gave it to.
     case adopt(StreamName, owner: StreamName, time: Int64)
-    /// Asks the holder to pass its lease on.
+    /// Asks the holder to pass its lease on. Here and in the next, see ``QueueCatalog/Entry/key(ofPartition:)`` for the key.
     case move(key: UInt64, epoch: UInt64, to: String)
     case grant(key: UInt64, epoch: UInt64, to: String)
+    /// Replaces a queue's partitions by one for each of the cores, if the first core holds them all. That core passes the new
+    /// ones on. From feature level 8 on.
+    case divide(key: UInt64, epoch: UInt64, among: [String])
     /// A core that has applied its own knows all that it had submitted before.
     case checkIn(run: UInt64, number: UInt64)
     /// The catalog after the records before that position, which are removed with it.
@@ -43,6 +46,9 @@ enum ControlRecord {
         case .grant(let key, let epoch, let core):
             begin(5, key, epoch)
             buffer.append(counted: core)
+        case .divide(let key, let epoch, let cores):
+            begin(8, key, epoch)
+            buffer.append(list: cores) { buffer.append(counted: $0) }
         case .checkIn(let run, let number): begin(6, run, number)
         case .checkpoint(let position, let catalog):
             begin(7, position)
@@ -70,6 +76,7 @@ enum ControlRecord {
             let position = input.integer(UInt64.self)
             guard let catalog = QueueCatalog(&input) else { return nil }
             self = .checkpoint(position: position, catalog)
+        case 8: self = .divide(key: input.integer(), epoch: input.integer(), among: input.list { $0.text() })
         default: return nil
         }
         if input.hasFailed { return nil }
@@ -77,8 +84,12 @@ enum ControlRecord {
 
     func apply(to catalog: inout QueueCatalog) {
         func changeLease(_ key: UInt64, _ epoch: UInt64, _ change: (inout QueueCatalog.Lease) -> Void) {
-            guard let index = catalog.index(of: key), catalog.entries[index].lease.epoch == epoch else { return }
-            catalog.update(at: index) { change(&$0.lease) }
+            for (index, entry) in catalog.entries.enumerated() {
+                for partition in entry.leases.indices
+                where entry.key(ofPartition: partition) == key && entry.leases[partition].epoch == epoch {
+                    catalog.update(at: index) { change(&$0.leases[partition]) }
+                }
+            }
         }
         switch self {
         case .manifest(let manifest): catalog.apply(manifest, recordsStreams: true)
@@ -91,6 +102,15 @@ enum ControlRecord {
         case .move(let key, let epoch, let core): changeLease(key, epoch) { $0.successor = core }
         case .grant(let key, let epoch, let core):
             changeLease(key, epoch) { $0 = .init(epoch: epoch + 1, holder: core) }
+        case .divide(let key, let epoch, let cores):
+            guard let index = catalog.index(of: key), case let entry = catalog.entries[index], let holder = cores.first,
+                entry.leases[0].epoch == epoch, entry.leases.allSatisfy({ $0.holder == holder && $0.successor == nil })
+            else { return }
+            catalog.update(at: index) { changed in
+                changed.leases = cores.map {
+                    .init(epoch: entry.nextEpoch, holder: holder, successor: $0 == holder ? nil : $0)
+                }
+            }
         case .checkIn, .checkpoint: break
         }
     }

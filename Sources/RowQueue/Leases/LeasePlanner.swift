@@ -1,5 +1,5 @@
-/// Decides which core sends each queue's replicated rows. It runs on the leader. Pure: times are monotonic milliseconds.
-/// [ADR-0037]
+/// Decides which core sends each queue's replicated rows. Here each partition counts as a queue. It runs on the leader. Pure:
+/// times are monotonic milliseconds. [ADR-0037]
 package struct LeasePlanner {
     package struct Queue {
         package let key: UInt64
@@ -14,8 +14,8 @@ package struct LeasePlanner {
         package var isBusy = false
         /// Its holder gets no response from the receiver.
         package var isUnreachable = false
-        /// See ``ActionQueue/followsLeader``.
-        package var followsLeader = false
+        /// The core that is to hold it, if that is a candidate.
+        package var pinnedTo: String?
 
         package init(key: UInt64) { self.key = key }
     }
@@ -66,8 +66,8 @@ package struct LeasePlanner {
         }
         let waited = steps[queue.key].map { now - $0.at } ?? .max
         guard waited >= Self.stepTimeout else { return nil }
-        let isPinned = queue.followsLeader && queue.candidates.contains(leader)
-        let candidates = isPinned ? [leader] : queue.candidates
+        let isPinned = queue.pinnedTo.map(queue.candidates.contains) ?? false
+        let candidates = queue.candidates.filter { !isPinned || $0 == queue.pinnedTo }
         let ranked = candidates.filter { $0 != queue.holder || queue.successor != nil }.sorted {
             (draining.contains($0) ? 1 : 0, load(of: $0, queue), $0 == leader ? 0 : 1, $0)
                 < (draining.contains($1) ? 1 : 0, load(of: $1, queue), $1 == leader ? 0 : 1, $1)

@@ -17,7 +17,8 @@ struct QueueReport: Equatable {
         var rows = 0
         var bytes = 0
         var isPaused: Bool?
-        var holder: String?
+        /// Of its partitions, without repeats.
+        var holders: [String] = []
     }
 
     /// It is a core that is served, can read its copy of the shared log, and may hold a lease.
@@ -41,7 +42,7 @@ struct QueueReport: Equatable {
             if let shared = queue.shared {
                 for number in [shared.rows, shared.bytes] { buffer.append(littleEndian: number) }
                 buffer.append(shared.isPaused.map { $0 ? 2 : 1 } ?? 0 as UInt8)
-                buffer.append(counted: shared.holder ?? "")
+                buffer.append(counted: shared.holders.joined(separator: "\0"))
             }
             buffer.append(optional: queue.health.map { OutputBuffer.encode($0.append) })
         }
@@ -71,8 +72,7 @@ extension QueueReport {
             var shared = Shared(rows: input.integer(), bytes: input.integer())
             let pause = input.byte()
             shared.isPaused = pause == 0 ? nil : pause == 2
-            let holder = input.text()
-            shared.holder = holder.isEmpty ? nil : holder
+            shared.holders = input.text().split(separator: "\0").map(String.init)
             queue.shared = shared
         }
         if var health = input.optional().map(StoredReader.init) { queue.health = QueueHealth(&health) }

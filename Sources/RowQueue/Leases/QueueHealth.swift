@@ -59,8 +59,24 @@ package struct QueueHealth: Sendable, Equatable {
     package var refusedRows = 0
     /// The cause, while a failure that affects all rows pauses the deliveries.
     package var faultPause: String?
+    /// It has some of the partitions, and has stopped at rows that belong to none of them alone.
+    var needsOneSender = false
 
     package init() {}
+
+    /// That of two senders together. A failure of either shows.
+    func merged(with other: QueueHealth) -> QueueHealth {
+        var sum = self
+        if connection.reason == nil, other.connection != .connecting { sum.connection = other.connection }
+        sum.problems += other.problems.filter { problem in !problems.contains { $0.kind == problem.kind } }
+        sum.limiter = limiter ?? other.limiter
+        sum.bytes += other.bytes
+        sum.oldestAge = [oldestAge, other.oldestAge].compactMap(\.self).max()
+        sum.isFull = isFull || other.isFull
+        sum.refusedRows = max(refusedRows, other.refusedRows)
+        sum.faultPause = faultPause ?? other.faultPause
+        return sum
+    }
 
     func append(to buffer: OutputBuffer) {
         for text in [connection.name, connection.reason ?? "", limiter?.rawValue ?? ""] { buffer.append(counted: text) }
@@ -69,6 +85,7 @@ package struct QueueHealth: Sendable, Equatable {
         for flag in [isFull, isUnreachable, isBusy] { buffer.append(flag: flag) }
         buffer.append(littleEndian: Int64(refusedRows))
         buffer.append(counted: faultPause ?? "")
+        buffer.append(flag: needsOneSender)
     }
 
     init(_ input: inout StoredReader) {
@@ -86,5 +103,6 @@ package struct QueueHealth: Sendable, Equatable {
         refusedRows = input.integer()
         let cause = input.text()
         faultPause = cause.isEmpty ? nil : cause
+        needsOneSender = input.flag()
     }
 }

@@ -4,10 +4,10 @@ import Synchronization
 
 /// What a node knows of a queue's rows elsewhere.
 package struct QueueView: Sendable, Equatable {
-    /// The core that sends the replicated rows.
-    package var sender: String?
-    /// The sender's, if it is another node.
-    package var remote: QueueHealth?
+    /// The cores that send the replicated rows.
+    package var senders: [String] = []
+    /// By node, that of the senders other than this node.
+    var health: [String: QueueHealth] = [:]
     /// Nil if the action has no part in a shared log, or no core can be asked.
     package var sharedRows: Int?
     package var sharedBytes = 0
@@ -15,6 +15,9 @@ package struct QueueView: Sendable, Equatable {
     package var peerRows = 0
     /// On the leader, the replicated rows if no core can send them.
     package var unattendedRows = 0
+
+    /// That of the other senders together; nil if there are none.
+    package var remote: QueueHealth? { senders.compactMap { health[$0] }.reduce(nil) { $0?.merged(with: $1) ?? $1 } }
 }
 
 /// The rows of one action, through all its edits, on this node and in the cluster. Any thread. [ADR-0037]

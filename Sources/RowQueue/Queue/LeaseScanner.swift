@@ -10,25 +10,27 @@ package final class LeaseScanner {
         let log: any RowLog
         let reader: EntryReader
         let origin: UInt64
+        let notes = RowNotes()
         var scanner: StreamScanner
         var ends: [UInt64: UInt64] = [:]
         /// The rows of restored batches.
         var restored: Set<SavedBatches.Row> = []
     }
 
-    /// What the store adds to an entry, roughly.
-    private static let entryOverhead = 56
-
     private let queue: ActionQueue
     private var sources: [Source] = []
     private var hasLocalEnds = false
-    /// By stream id and note.
-    private var notes: [[UInt64]: (use: UseKey, overhead: Int)] = [:]
+    private let slots: SlotSet
+    /// The size of the other senders' rows that it has found.
+    package private(set) var skippedBytes = 0
+    /// See ``QueueHealth/needsOneSender``. It finds no more shared rows then.
+    private(set) var needsOneSender = false
     /// The last read of the shared log has failed.
     private(set) var isUnreadable = false
 
-    init(_ sources: QueueLease.Sources, of queue: ActionQueue) {
+    init(_ sources: QueueLease.Sources, _ slots: SlotSet, of queue: ActionQueue) {
         self.queue = queue
+        self.slots = slots
         func add(_ log: any RowLog, origin: UInt64) {
             let scanner = StreamScanner(clusterID: log.isShared ? queue.logs.shared.clusterID : nil)
             self.sources.append(Source(log: log, reader: EntryReader(log), origin: origin, scanner: scanner))
@@ -36,6 +38,10 @@ package final class LeaseScanner {
         if let shared = sources.shared { add(queue.logs.shared, origin: shared.releasedOrigin) }
         if sources.hasLocal { add(queue.logs.local, origin: queue.binding.entry.releasedOrigin) }
     }
+
+    /// Precedes the first scan.
+    /// - Parameter rule: that of the action's version that the holder runs.
+    package func follow(_ rule: SlotRule?) { for source in sources { source.notes.slotRule = rule } }
 
     func offer(shared streams: [RowStream], ends: [UInt64: UInt64]) {
         guard sources.first?.log.isShared == true else { return }
@@ -74,15 +80,19 @@ package final class LeaseScanner {
             sources[index].restored = []
             for batch in saved where batch.rows.contains(where: { streams[$0.stream] != nil }) {
                 var spans: [RowSpan] = []
+                let skipped = skippedBytes
                 for row in batch.rows where row.position < source.ends[row.stream] ?? 0 {
                     guard let stream = streams[row.stream],
                         case let entry?? = source.log.store.withStore({ SavedBatches.listing(of: row, in: $0) }),
                         sources[index].restored.insert(row).inserted
                     else { continue }
-                    guard let span = span(of: entry, in: stream, &spanner, uses) else { return nil }
-                    if spans.isEmpty || !spans[spans.count - 1].join(span) { spans.append(span) }
+                    guard add(entry, of: stream, to: &spans, &spanner, uses) else { return needsOneSender ? [] : nil }
                 }
-                batches.append((batch.key, spans))
+                guard spans.isEmpty || skippedBytes == skipped else {
+                    needsOneSender = true
+                    return []
+                }
+                if !spans.isEmpty || !isDivided(source) { batches.append((batch.key, spans)) }
             }
         }
         return batches
@@ -91,7 +101,7 @@ package final class LeaseScanner {
     /// Appends the next rows, a bounded number.
     /// - Returns: nil if there are more; else whether it has reached the end.
     package func scan(uses: UseResolver, into spans: inout [RowSpan]) -> ReadResult? {
-        for index in sources.indices {
+        for index in sources.indices where !needsOneSender || !sources[index].log.isShared {
             var spanner = Spanner(source: index)
             var scanner = sources[index].scanner
             let hasMore = sources[index].log.store.withStore { store in
@@ -101,9 +111,7 @@ package final class LeaseScanner {
                     {
                         return true
                     }
-                    guard let span = span(of: entry, in: stream, &spanner, uses) else { return false }
-                    if spans.isEmpty || !spans[spans.count - 1].join(span) { spans.append(span) }
-                    return true
+                    return add(entry, of: stream, to: &spans, &spanner, uses)
                 }
             }
             sources[index].scanner = scanner
@@ -115,44 +123,88 @@ package final class LeaseScanner {
 
     /// What one scan has found out about its streams and notes.
     private struct Spanner {
+        typealias Known = (stream: UInt64, note: UInt32, hasSlot: Bool, index: Int, use: Int, overhead: Int)
+
         let source: Int
-        var known: [(stream: UInt64, note: UInt32, index: Int, use: Int, overhead: Int)] = []
+        var known: [Known] = []
         var problem: ReadResult?
     }
 
-    private func span(of entry: ListedMessage, in stream: RowStream, _ spanner: inout Spanner, _ uses: UseResolver)
-        -> RowSpan?
+    private func isDivided(_ source: Source) -> Bool { !slots.isAll && source.log.isShared }
+
+    /// Adds the row unless it is another sender's.
+    /// - Returns: false if the scan has to stop before it.
+    private func add(
+        _ entry: ListedMessage, of stream: RowStream, to spans: inout [RowSpan], _ spanner: inout Spanner,
+        _ uses: UseResolver
+    ) -> Bool {
+        let known = spanner.known.last {
+            $0.stream == stream.id && ($0.note ^ entry.note) <= ($0.hasSlot ? SlotRule.slotMask : 0)
+        }
+        guard let known = known ?? resolve(entry, of: stream, &spanner, uses) else { return spanner.problem == nil }
+        let isShared = sources[spanner.source].log.isShared
+        let bytes = max(RowHeader.size, entry.bytes - known.overhead)
+        if isShared, !slots.isAll, !known.hasSlot {
+            needsOneSender = true
+            return false
+        } else if isShared, !slots.contains(note: entry.note) {
+            skippedBytes += bytes
+            return true
+        }
+        let place = RowPlace(stream: known.index, isShared: isShared, position: entry.position)
+        let span = RowSpan(place, use: known.use, bytes: bytes)
+        if spans.isEmpty || !spans[spans.count - 1].join(span) { spans.append(span) }
+        return true
+    }
+
+    /// - Returns: nil if the row has been removed meanwhile, or with a problem of the spanner.
+    private func resolve(_ entry: ListedMessage, of stream: RowStream, _ spanner: inout Spanner, _ uses: UseResolver)
+        -> Spanner.Known?
     {
         let source = sources[spanner.source]
-        var known = spanner.known.last { $0.stream == stream.id && $0.note == entry.note }
-        if known == nil {
-            let name = [source.log.isShared ? 1 : 0, stream.id, UInt64(entry.note)]
-            if notes[name] == nil {
-                let result = source.reader.read(entry.position..<entry.position + 1, of: stream.id) { message in
-                    _ = stream.withRow(message, origin: source.origin) { row in
-                        notes[name] = (row.use, Self.entryOverhead + message.body.count - row.frame.length)
-                    }
-                }
-                note(result, of: source)
-                guard result == .complete else {
-                    spanner.problem = result
-                    return nil
-                }
+        let binding = queue.binding
+        let current =
+            source.log.isShared ? [binding.sharedStream, binding.entry.action.releasedStream] : [binding.localStream]
+        let isCurrent = current.contains(stream.name)
+        let lookup = source.notes.lookUp(entry, of: stream, isCurrent: isCurrent, origin: source.origin, source.reader)
+        var meaning = RowNotes.Meaning()
+        switch lookup {
+        case .found(let found): meaning = found
+        case .damaged: break
+        case .removed: return nil
+        case .unread(let result):
+            note(result, of: source)
+            spanner.problem = result
+            return nil
+        }
+        let index = queue.index(of: stream, isShared: source.log.isShared)
+        let known = (stream.id, entry.note, meaning.hasSlot, index, uses(meaning.use, isCurrent), meaning.overhead)
+        if case .found = lookup { spanner.known.append(known) }
+        return known
+    }
+
+    /// The size of all senders' rows in the shared log, which the lease must include.
+    package var sharedBytes: Int {
+        let size = sources[0].scanner.streams.size(in: sources[0].log)
+        return size.bytes - size.rows * sources[0].notes.overhead
+    }
+
+    /// By ``RowPlace/stream``, the position below which the oldest shared rows of all senders have that size.
+    package func ends(ofOldest bytes: Int) -> [Int: UInt64] {
+        var scanner = StreamScanner(clusterID: queue.logs.shared.clusterID)
+        scanner.add(sources[0].scanner.streams)
+        var left = bytes
+        var ends: [UInt64: UInt64] = [:]
+        sources[0].log.store.withStore { store in
+            func take(_ stream: RowStream, _ entry: ListedMessage) -> Bool {
+                left -= entry.bytes - sources[0].notes.overhead
+                ends[stream.id] = entry.position + 1
+                return left > 0
             }
-            let (use, overhead) = notes[name] ?? (UseKey.unknown, 0)
-            let binding = queue.binding
-            let current =
-                source.log.isShared
-                ? [binding.sharedStream, binding.entry.action.releasedStream] : [binding.localStream]
-            let index = queue.index(of: stream, isShared: source.log.isShared)
-            known = (stream.id, entry.note, index, uses(use, current.contains(stream.name)), overhead)
-            if let known, notes[name] != nil { spanner.known.append(known) }
+            while scanner.scan(store, to: sources[0].ends, take), left > 0 {}
         }
-        return known.map { known in
-            RowSpan(
-                RowPlace(stream: known.index, isShared: source.log.isShared, position: entry.position), use: known.use,
-                bytes: max(RowHeader.size, entry.bytes - known.overhead))
-        }
+        return Dictionary(
+            uniqueKeysWithValues: scanner.streams.map { (queue.index(of: $0, isShared: true), ends[$0.id] ?? 0) })
     }
 
     /// Calls `body` with the spans' rows that still exist, in order. Blocks for the disk.
@@ -167,19 +219,22 @@ package final class LeaseScanner {
                 preconditionFailure("A worker reads only the logs of its lease.")
             }
             let stream = streams[span.first.stream - 1]
-            func place(_ position: UInt64) -> RowPlace {
-                RowPlace(rawValue: span.first.rawValue + position - span.first.position)
-            }
             // Those of earlier reads are found again with their spans.
             _ = source.reader.forgetLost()
-            let result = source.reader.read(span.positions, of: stream.id) { message in
-                if !stream.withRow(message, origin: source.origin, { body(index, $0, place(message.position)) }) {
-                    source.reader.noteLost(message.position, of: stream.id)
+            for positions in span.reads {
+                let result = source.reader.read(positions, of: stream.id) { message in
+                    guard span.contains(message.position) else { return }
+                    let place = span.first.moved(to: message.position)
+                    if !stream.withRow(message, origin: source.origin, { body(index, $0, place) }) {
+                        source.reader.noteLost(message.position, of: stream.id)
+                    }
                 }
+                note(result, of: source)
+                guard result == .complete else { return (result, [:]) }
             }
-            note(result, of: source)
-            guard result == .complete else { return (result, [:]) }
-            if !source.reader.lost.isEmpty { damaged[index] = source.reader.lost.map { place($0.position) } }
+            for (_, position) in source.reader.lost where span.contains(position) {
+                damaged[index, default: []].append(span.first.moved(to: position))
+            }
         }
         return (.complete, damaged)
     }

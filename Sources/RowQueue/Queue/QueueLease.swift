@@ -7,6 +7,7 @@ package protocol QueueReader: AnyObject, Sendable {
     /// False while its action is disabled or cannot run, and once it is removed and has stopped sending.
     var isSending: Bool { get }
     var maxBytes: Int { get }
+    var senderPolicy: SenderPolicy { get }
     var health: QueueHealth { get }
 
     /// On the queues' thread, like the next.
@@ -27,7 +28,8 @@ package final class QueueLease: @unchecked Sendable {
     struct Sources: Equatable {
         struct Shared: Equatable {
             let key: UInt64
-            let epoch: UInt64
+            /// For each partition, the epoch of its lease; nil if this node does not hold it.
+            let epochs: [UInt64?]
             let opening: Int
             let releasedOrigin: UInt64
         }
@@ -37,6 +39,8 @@ package final class QueueLease: @unchecked Sendable {
     }
 
     let sources: Sources
+    /// The shared rows that are the holder's.
+    package let slots: SlotSet
     /// For the queues' thread.
     package let scanner: LeaseScanner
     private let queue: ActionQueue
@@ -46,7 +50,9 @@ package final class QueueLease: @unchecked Sendable {
     init(_ sources: Sources, of queue: ActionQueue) {
         self.sources = sources
         self.queue = queue
-        scanner = LeaseScanner(sources, of: queue)
+        let epochs = sources.shared?.epochs ?? [0]
+        slots = SlotSet(partitions: epochs.indices.filter { epochs[$0] != nil }, of: epochs.count)
+        scanner = LeaseScanner(sources, slots, of: queue)
     }
 
     /// Whether the rows that the shards store locally are the holder's.

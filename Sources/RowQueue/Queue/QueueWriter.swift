@@ -10,8 +10,10 @@ package final class QueueWriter {
         let origin: UInt64
         let target: [UInt8]
         let attemptMark: Int
+        let slotRule: SlotRule?
 
-        package init(content: UInt64, origin: UInt64, target: [UInt8], attemptMark: Int) {
+        package init(content: UInt64, origin: UInt64, target: [UInt8], attemptMark: Int, slotRule: SlotRule?) {
+            self.slotRule = slotRule
             self.content = content
             self.origin = origin
             self.target = target
@@ -58,7 +60,7 @@ package final class QueueWriter {
         body.removeAll()
         append(frame, use.trailer, to: body)
         sharedStream.name.withUnsafeBytes { name in
-            RowCommand.append(queue: name, note: use.note, body: body.bytes).append(to: commands)
+            RowCommand.append(queue: name, note: note(of: frame, use.note), body: body.bytes).append(to: commands)
         }
     }
 
@@ -77,7 +79,8 @@ package final class QueueWriter {
         let use = use(frame.use)
         try begin { append(frame, use.trailer, to: $0) }
         let place = RowPlace(
-            stream: local.index, isShared: false, position: batch.addTarget(local.queue, note: use.note))
+            stream: local.index, isShared: false,
+            position: batch.addTarget(local.queue, note: note(of: frame, use.note)))
         batch.endMessage()
         frame.update { $0.tag = place.rawValue }
     }
@@ -93,6 +96,8 @@ package final class QueueWriter {
             StoredRow.append(frame, definition: definition, flags: flags, trailer: $0, to: output)
         }
     }
+
+    private func note(of frame: RowFrame, _ use: UInt32) -> UInt32 { format.slotRule?.note(of: frame, use: use) ?? use }
 
     private func use(_ index: Int) -> (note: UInt32, trailer: [UInt8]) {
         if index < uses.count, let known = uses[index] { return known }

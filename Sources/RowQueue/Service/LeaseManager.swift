@@ -1,42 +1,57 @@
-/// Runs the ``LeasePlanner`` on the leader, from the nodes' reports. Confined to the queues' thread; one for each period of
-/// leading.
+/// Runs the ``SenderPlanner`` and the ``LeasePlanner`` on the leader, from the nodes' reports. Confined to the queues' thread;
+/// one for each period of leading.
 struct LeaseManager {
+    /// What one step knows of the cluster.
+    struct Cluster {
+        /// Of all nodes that are up, with this one.
+        let reports: [String: QueueReport]
+        /// Whether this node has run long enough to take silence for a node that is down.
+        let hasHeardAll: Bool
+        /// This node's, by their current streams.
+        let queues: [StreamName: ActionQueue]
+        let leader: String
+    }
+
+    /// Milliseconds after which a division that has had no effect is repeated.
+    private static let divisionTimeout: Int64 = 2000
+
+    private let log: SharedRowLog
     private var planner = LeasePlanner()
-    /// By key, since when the holder has been unable to send.
+    /// By the queue's key, like the next.
+    private var senders: [UInt64: SenderPlanner] = [:]
+    private var divisions: [UInt64: (epoch: UInt64, at: Int64)] = [:]
+    /// By the lease's key, since when the holder has been unable to send.
     private var unableSince: [UInt64: Int64] = [:]
 
-    /// - Parameters:
-    ///   - reports: of all nodes that are up, with this one.
-    ///   - hasHeardAll: whether this node has run long enough to take silence for a node that is down.
-    ///   - pinned: the streams of the queues that follow the leader.
-    mutating func step(
-        _ catalog: QueueCatalog, reports: [String: QueueReport], hasHeardAll: Bool, pinned: Set<StreamName>,
-        leader: String, now: Int64
-    ) -> RowLogBatch {
-        let cores = reports.filter(\.value.isReady).sorted { $0.key < $1.key }
-        let known = exchange(&unableSince, with: [:])
-        let queues = catalog.entries.filter { $0.removedAt == nil && $0.action.isEnabled }.map { entry in
-            let stream = entry.action.stream(in: catalog.clusterID)
-            var queue = LeasePlanner.Queue(key: entry.key)
-            queue.followsLeader = pinned.contains(stream)
-            queue.epoch = entry.lease.epoch
-            queue.holder = entry.lease.holder
-            queue.successor = entry.lease.successor
-            queue.candidates = cores.filter { $0.value.queues[stream]?.isRunning == true }.map(\.key)
-            guard let holder = queue.holder else { return queue }
-            let health = reports[holder]?.queues[stream]?.health
-            queue.isBusy = health?.isBusy == true
-            queue.isUnreachable = health?.isUnreachable == true
-            guard !queue.candidates.contains(holder) else { return queue }
-            let since = known[entry.key] ?? now
-            unableSince[entry.key] = since
-            queue.isAbandoned = hasHeardAll && reports[holder] == nil || now - since >= PeerReports.timeout
-            return queue
-        }
+    init(_ log: SharedRowLog) { self.log = log }
+
+    mutating func step(_ contents: LogContents, in cluster: Cluster, now: Int64) {
+        let cores = cluster.reports.filter(\.value.isReady).sorted { $0.key < $1.key }
+        let draining = Set(cores.filter(\.value.isDraining).map(\.key))
+        let knownUnable = exchange(&unableSince, with: [:])
+        let knownSenders = exchange(&senders, with: [:])
+        divisions = divisions.filter { now - $0.value.at < Self.divisionTimeout }
         let batch = RowLogBatch()
-        for step in planner.plan(
-            queues, leader: leader, draining: Set(cores.filter(\.value.isDraining).map(\.key)), now: now)
-        {
+        var all: [LeasePlanner.Queue] = []
+        for entry in contents.catalog.entries where entry.removedAt == nil && entry.action.isEnabled {
+            let stream = entry.action.stream(in: contents.catalog.clusterID)
+            let candidates = cores.filter { $0.value.queues[stream]?.isRunning == true }.map(\.key)
+            var leases = entry.leases.indices.map { partition in
+                lease(partition, of: entry, stream, candidates, cluster, knownUnable, now)
+            }
+            if cluster.queues[stream]?.followsLeader == true { leases[0].pinnedTo = cluster.leader }
+            if let queue = divisible(leases, stream, contents.streams[entry.key] ?? [], cluster) {
+                senders[entry.key] = knownSenders[entry.key]
+                switch senders[entry.key, default: SenderPlanner()].plan(queue, draining: draining, now: now) {
+                case .place(let cores): for (index, core) in cores.enumerated() { leases[index].pinnedTo = core }
+                case .divide(let cores):
+                    divide(entry, among: cores, batch, now)
+                    for index in leases.indices { leases[index].pinnedTo = cores[0] }
+                }
+            }
+            all += leases
+        }
+        for step in planner.plan(all, leader: cluster.leader, draining: draining, now: now) {
             switch step {
             case .move(let key, let epoch, let core):
                 ControlRecord.move(key: key, epoch: epoch, to: core).append(to: batch)
@@ -44,6 +59,53 @@ struct LeaseManager {
                 ControlRecord.grant(key: key, epoch: epoch, to: core).append(to: batch)
             }
         }
-        return batch
+        log.submit(batch)
+    }
+
+    private mutating func lease(
+        _ partition: Int, of entry: QueueCatalog.Entry, _ stream: StreamName, _ candidates: [String],
+        _ cluster: Cluster, _ knownUnable: [UInt64: Int64], _ now: Int64
+    ) -> LeasePlanner.Queue {
+        var lease = LeasePlanner.Queue(key: entry.key(ofPartition: partition))
+        lease.epoch = entry.leases[partition].epoch
+        lease.holder = entry.leases[partition].holder
+        lease.successor = entry.leases[partition].successor
+        lease.candidates = candidates
+        guard let holder = lease.holder else { return lease }
+        let health = cluster.reports[holder]?.queues[stream]?.health
+        lease.isBusy = health?.isBusy == true
+        lease.isUnreachable = health?.isUnreachable == true
+        guard !candidates.contains(holder) else { return lease }
+        let since = knownUnable[lease.key] ?? now
+        unableSince[lease.key] = since
+        lease.isAbandoned = cluster.hasHeardAll && cluster.reports[holder] == nil || now - since >= PeerReports.timeout
+        return lease
+    }
+
+    /// Nil for a queue that has one partition and keeps it.
+    private func divisible(
+        _ leases: [LeasePlanner.Queue], _ stream: StreamName, _ streams: [RowStream], _ cluster: Cluster
+    ) -> SenderPlanner.Queue? {
+        // A leader that does not run this version of the action keeps the number of partitions.
+        let policy = cluster.queues[stream]?.reader?.senderPolicy ?? SenderPolicy(maxSenders: leases.count)
+        guard leases.count > 1 || policy.maxSenders > 1 && log.conditions.contains(.knowsPartitions) else { return nil }
+        var queue = SenderPlanner.Queue(leases: leases, policy: policy)
+        let ends = log.store.withStore { $0.ends(of: streams.map(\.id)) } ?? [:]
+        queue.rows = streams.size(in: log).rows
+        queue.removedRows = Int(ends.values.reduce(0, +)) - queue.rows
+        let healths = leases.compactMap(\.holder).compactMap { cluster.reports[$0]?.queues[stream]?.health }
+        queue.needsOneSender = healths.contains(where: \.needsOneSender)
+        queue.isDelivering = healths.contains {
+            $0.connection == .connected && [nil, .order, .receiver].contains($0.limiter)
+        }
+        return queue
+    }
+
+    private mutating func divide(_ entry: QueueCatalog.Entry, among cores: [String], _ batch: RowLogBatch, _ now: Int64)
+    {
+        let epoch = entry.leases[0].epoch
+        guard divisions[entry.key]?.epoch != epoch else { return }
+        divisions[entry.key] = (epoch, now)
+        ControlRecord.divide(key: entry.key, epoch: epoch, among: cores).append(to: batch)
     }
 }

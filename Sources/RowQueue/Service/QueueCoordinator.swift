@@ -145,14 +145,14 @@ final class QueueCoordinator {
     private func lead(_ reports: [String: QueueReport], now: Int64) {
         guard shared.isLeading else { return leading = nil }
         guard shared.result == .complete, shared.hasData, hasOwnRules else { return }
-        var duties = leading.take() ?? (SharedLogKeeper(logs.shared, now: now), LeaseManager())
+        var duties = leading.take() ?? (SharedLogKeeper(logs.shared, now: now), LeaseManager(logs.shared))
         duties.keeper.step(shared, now: now, wall: logs.runtime.read().wall)
         if logs.shared.conditions.isSuperset(of: [.replicated, .served]) {
-            let hasHeardAll = now - startedAt >= PeerReports.timeout
-            let pinned = Set(supervisors.map(\.queue).filter(\.followsLeader).map(\.binding.sharedStream))
-            logs.shared.submit(
-                duties.leases.step(
-                    shared.catalog, reports: reports, hasHeardAll: hasHeardAll, pinned: pinned, leader: name, now: now))
+            let queues = supervisors.map(\.queue).filter { !$0.isRemoved }.map { ($0.binding.sharedStream, $0) }
+            let cluster = LeaseManager.Cluster(
+                reports: reports, hasHeardAll: now - startedAt >= PeerReports.timeout,
+                queues: Dictionary(queues) { $1 }, leader: name)
+            duties.leases.step(shared.contents, in: cluster, now: now)
         }
         leading = duties
     }
@@ -181,9 +181,10 @@ final class QueueCoordinator {
                 let size = shared.contents.streams[entry.key]?.size(in: logs.shared) ?? (rows: 0, bytes: 0)
                 queue.shared = .init(
                     rows: size.rows, bytes: size.bytes, isPaused: entry.isPaused,
-                    holder: supervisor.holder(of: entry, shared))
+                    holders: supervisor.holders(of: entry, shared))
             }
             if supervisor.sharedKey != nil { queue.health = reader?.health }
+            queue.health?.needsOneSender = supervisor.lease?.scanner.needsOneSender == true
             if binding.entry.action.isShareable || queue.ownRows > 0 { report.queues[binding.sharedStream] = queue }
         }
         report.removed = shared.contents.parkedRows(in: logs.shared)
@@ -206,7 +207,7 @@ final class QueueCoordinator {
             view.sharedRows = known.rows
             view.sharedBytes = known.bytes
             let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }
-            if isAttended, binding.entry.action.replicates || known.rows > 0 { view.sender = known.holder }
+            if isAttended, binding.entry.action.replicates || known.rows > 0 { view.senders = known.holders }
             if !isAttended, shared.isLeading { view.unattendedRows = known.rows }
             let isFull = known.bytes > queue.reader?.maxBytes ?? .max
             queue.set(.unattended, !isAttended && isFull && conditions.contains(.served))
@@ -222,7 +223,9 @@ final class QueueCoordinator {
             // The store has closed, as it does before the sinks drain.
             view.sharedRows = queue.view.sharedRows
         }
-        if let sender = view.sender, sender != name { view.remote = reports[sender]?.queues[stream]?.health }
+        for sender in view.senders where sender != name {
+            view.health[sender] = reports[sender]?.queues[stream]?.health
+        }
         supervisor.updateFill(view)
         queue.view = view
     }

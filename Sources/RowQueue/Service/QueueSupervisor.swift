@@ -20,7 +20,8 @@ final class QueueSupervisor {
     private var mover: RowMover?
     private var checkIn: (number: UInt64, access: QueueLease.Sources.Shared)?
     private var undecidedSince: Int64?
-    private var passedEpoch: UInt64?
+    /// By partition.
+    private var passedEpochs: [Int: UInt64] = [:]
     /// Why the last sender could not deliver the replicated rows, until the next one has tried.
     private var outage: QueueAlarm?
     private var sharedPause: (value: Bool?, since: Int64)?
@@ -61,7 +62,7 @@ final class QueueSupervisor {
             if reader.accept(offered) { lease = offered }
         }
         if lease != nil || wanted.shared == nil || reader?.isSending != true { checkIn = nil }
-        passOnLease(binding, shared)
+        passOnLeases(binding, shared)
         if !isMovable || lease?.hasLocal == true || mover?.isFinished == true { mover = nil }
         if mover == nil, isMovable, lease?.hasLocal != true, queue.flags.contains(.hasLocalRows) {
             mover = RowMover(queue)
@@ -77,7 +78,9 @@ final class QueueSupervisor {
         if let key = sharedKey, !lease.isRevoked, !shared.isBehind, lease.sources.shared?.opening == shared.opening {
             lease.scanner.offer(shared: shared.contents.streams[key] ?? [], ends: shared.ends)
         }
+        let wasStopped = lease.scanner.needsOneSender
         if let next = reader?.pump() { delay = min(delay ?? next, next) }
+        if lease.scanner.needsOneSender != wasStopped { queue.noteChange() }
         return delay
     }
 
@@ -96,14 +99,16 @@ final class QueueSupervisor {
         queue.set(.overfull, fill.isOverfull)
     }
 
-    /// Those of the node's worker, and of the sender's.
+    /// Those of the node's worker, and of the senders'.
     func alarms() -> [QueueAlarm] {
         let known = outage.take()
         guard let reader, reader.isSending, !queue.isRemoved else { return [] }
         let view = queue.view
         let health = reader.health
         let own = QueueAlarm.all(for: health, of: reader.sinkID)
-        let remote = view.remote.map { QueueAlarm.all(for: $0, of: reader.sinkID, on: view.sender) } ?? []
+        let remote = view.senders.flatMap { sender in
+            view.health[sender].map { QueueAlarm.all(for: $0, of: reader.sinkID, on: sender) } ?? []
+        }
         if view.sharedRows ?? 0 > 0 {
             let connection = (sharedKey == nil ? view.remote : health)?.connection ?? .connecting
             outage =
@@ -127,17 +132,16 @@ final class QueueSupervisor {
             // The cluster may be at a later version of the action than this node.
             entry.removedAt == nil, entry.action.stream(in: shared.catalog.clusterID) == binding.sharedStream
         else { return unknown }
-        guard isAlone || log.mayHoldLease && entry.lease.successor == nil && holder(of: entry, shared) == node else {
-            return .none
-        }
-        return .granted(
-            .init(key: entry.key, epoch: entry.lease.epoch, opening: opening, releasedOrigin: entry.releasedOrigin))
+        let epochs = entry.leases.map { isAlone || $0.holder == node && $0.successor == nil ? $0.epoch : nil }
+        guard isAlone || log.mayHoldLease, epochs.contains(where: { $0 != nil }) else { return .none }
+        return .granted(.init(key: entry.key, epochs: epochs, opening: opening, releasedOrigin: entry.releasedOrigin))
     }
 
     /// The only core of a cluster needs no lease.
-    func holder(of entry: QueueCatalog.Entry, _ shared: SharedQueues) -> String? {
-        guard queue.logs.shared.conditions.contains(.replicated) else { return shared.isLeading ? node : nil }
-        return entry.lease.holder
+    func holders(of entry: QueueCatalog.Entry, _ shared: SharedQueues) -> [String] {
+        guard queue.logs.shared.conditions.contains(.replicated) else { return shared.isLeading ? [node] : [] }
+        var seen: Set<String> = []
+        return entry.leases.compactMap(\.holder).filter { seen.insert($0).inserted }
     }
 
     /// A lease begins when this core's copy has the last holder's removals, and any later lease.
@@ -147,14 +151,20 @@ final class QueueSupervisor {
         return shared.control.checkedIn >= checkIn?.number ?? .max && !shared.isBehind
     }
 
-    private func passOnLease(_ binding: ActionQueue.Binding, _ shared: SharedQueues) {
-        guard sharedKey == nil, shared.isReadable, let entry = shared.entry(of: binding.sharedStream),
-            entry.lease.holder == node, let successor = entry.lease.successor, passedEpoch != entry.lease.epoch
-        else { return }
-        passedEpoch = entry.lease.epoch
-        let batch = RowLogBatch()
-        ControlRecord.grant(key: entry.key, epoch: entry.lease.epoch, to: successor).append(to: batch)
-        queue.logs.shared.submit(batch)
+    private func passOnLeases(_ binding: ActionQueue.Binding, _ shared: SharedQueues) {
+        guard shared.isReadable, let entry = shared.entry(of: binding.sharedStream) else { return }
+        let held = lease?.sources.shared?.epochs
+        for (partition, lease) in entry.leases.enumerated() where lease.holder == node {
+            // The worker may still be sending the partition's rows, unless its lease names that partition as another's.
+            guard let successor = lease.successor,
+                held.map({ $0.count == entry.leases.count && $0[partition] == nil }) ?? true,
+                passedEpochs.updateValue(lease.epoch, forKey: partition) != lease.epoch
+            else { continue }
+            let batch = RowLogBatch()
+            ControlRecord.grant(key: entry.key(ofPartition: partition), epoch: lease.epoch, to: successor).append(
+                to: batch)
+            queue.logs.shared.submit(batch)
+        }
     }
 
     /// - Parameter shared: what the shared catalog says; nil if no operator has said anything there.

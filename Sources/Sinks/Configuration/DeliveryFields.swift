@@ -14,7 +14,8 @@ package enum DeliveryFields {
         "dead_letter", .any, aliases: ["fallback_actions"], hotReload: true,
         doc: "The actions that receive the dead letters, instead of the node's queue.")
     static let rateLimit = Field(
-        "rate_limit", .rate, default: .infinity, hotReload: true, doc: "Maximum request rate per sending node.")
+        "rate_limit", .rate, default: .infinity, hotReload: true,
+        doc: "Maximum request rate: in total for replicated rows, and otherwise per node.")
     static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
     static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.")
     static let createdAt = IgnoredField("created_at", because: "files have their own timestamps")

@@ -54,6 +54,7 @@ extension WorkerSettings {
             case .total: .total
             case .key: .key(Template.compile(values[DeliveryFields.orderKey] ?? "", extensions: extensions))
             }
+        orderKey = values[DeliveryFields.orderKey] ?? ""
         rateLimit = values[DeliveryFields.rateLimit].finite
         breaker.failures = values[DeliveryFields.breaker][DeliveryFields.Breaker.failures]
         breaker.openFor = values[DeliveryFields.breaker][DeliveryFields.Breaker.openFor]

@@ -11,7 +11,8 @@ package enum HTTPConnectorFields {
     package static let connectTimeout = Field(
         "connect_timeout", .duration, default: .seconds(15), hotReload: true, doc: "Timeout for TCP and TLS setup.")
     package static let poolSize = Field(
-        "pool_size", .int(1...1024), hotReload: true, doc: "Maximum HTTP/1.1 connections per action and node.")
+        "pool_size", .int(1...1024), hotReload: true,
+        doc: "Maximum HTTP/1.1 connections per action, over all senders of its replicated rows.")
     package static let poolType = Field(
         "pool_type", .choice("random", "hash"), default: "random", noEffect: "the action's \"order\" applies",
         doc: "Accepted for EMQX compatibility.")
@@ -128,6 +129,10 @@ package enum HTTPActionFields {
     static let compress = Field(
         "compress", .choice("none", "gzip"), default: "none", hotReload: true, doc: "Request body compression.")
 
+    static let senders = Field(
+        "senders", FieldType<SenderCount>.senders, default: .auto, hotReload: true,
+        doc: "How many cores send replicated rows; `auto` uses all while one does not keep up.")
+
     enum Sign {
         static let scheme = Field(
             "scheme", FieldType<WebhookSigner.Scheme>.choice, default: .standard,
@@ -184,7 +189,7 @@ package enum HTTPActionFields {
             sign, compress, DeliveryFields.description, DeliveryFields.tags, DeliveryFields.createdAt,
             DeliveryFields.modifiedAt, DeliveryFields.retry, DeliveryFields.replicableBuffer, DeliveryFields.order,
             DeliveryFields.orderKey, batch, DeliveryFields.breaker, DeliveryFields.resource,
-            DeliveryFields.templates, DeliveryFields.rateLimit, DeliveryFields.deadLetter,
+            DeliveryFields.templates, DeliveryFields.rateLimit, senders, DeliveryFields.deadLetter,
             UnsupportedField("format", accepts: "plain"), ReplyFields.reply,
         ]
     ) { values, context in
@@ -218,6 +223,17 @@ extension FieldType where Value == HTTPMethod {
         .scalar("one of \(HTTPMethod.allCases.map(\.rawValue).joined(separator: ", "))", show: { $0.rawValue }) {
             text, _ in
             HTTPMethod(rawValue: text.lowercased())
+        }
+    }
+}
+
+extension FieldType where Value == SenderCount {
+    static var senders: FieldType {
+        .scalar(
+            "auto, or a number from 1 to \(SenderCount.limit)",
+            show: { if case .fixed(let count) = $0 { "\(count)" } else { "auto" } }
+        ) { text, _ in
+            text == "auto" ? .auto : Int(text).flatMap { (1...SenderCount.limit).contains($0) ? .fixed($0) : nil }
         }
     }
 }

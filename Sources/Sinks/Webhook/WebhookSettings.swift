@@ -182,6 +182,7 @@ extension SinkDefinition {
     ) throws(SinkFailure) -> SinkDefinition {
         var (settings, worker) = (settings, worker)
         settings.maxRetryAfter = worker.retry.respectsRetryAfter ? worker.retry.maxRetryAfter : .zero
+        worker.poolSize = settings.poolSize
         // Neither a form nor a request without a body has room for a second row.
         if !settings.method.hasBody || settings.bodyFormat == .form { worker.batch.maxMessages = 1 }
         // A row's length includes its frame, which leaves room for the brackets and commas.

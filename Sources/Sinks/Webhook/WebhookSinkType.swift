@@ -141,6 +141,7 @@ struct WebhookSinkType: SinkType {
     func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         var worker = WorkerSettings.webhook
         worker.readDelivery(action, environment)
+        worker.senders = action.values[HTTPActionFields.senders]
         return try .webhook(action.name, WebhookSettings(action), worker: worker)
     }
 
