@@ -124,7 +124,10 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard header.length <= core.options.frameLimit else {
             return (count, "a frame of \(header.length) bytes exceeds the limit")
         }
-        guard partial.count == header.frameSize else { return (count, nil) }
+        guard partial.count == header.frameSize else {
+            partial.reserve(header.frameSize - partial.count)
+            return (count, nil)
+        }
         let problem = take(header, Bytes(rebasing: partial.bytes[FrameHeader.size...]))
         if partial.capacity > Self.writeSize { partial = OutputBuffer(capacity: 256) } else { partial.removeAll() }
         return (count, problem)

@@ -1,3 +1,4 @@
+import Buffers
 import Consensus
 import NIOCore
 
@@ -5,14 +6,18 @@ import NIOCore
 ///
 /// Confined to the mesh's loop.
 final class RaftStreamReader: ConnectionUser {
+    /// Bytes that are allocated for a message before they have arrived.
+    private static let maxReservation = 16 << 20
+
     private let stream: LinkActivity.Stream
     private unowned let core: MeshCore
     private unowned let connection: MeshConnection
     private let deliver: ([UInt8]) -> Void
-    /// The start of a message.
+    /// The start of a message whose header is incomplete.
     private var partial = ByteBuffer()
-    /// Of that message, once its header is complete.
+    /// Of the current message, once its header is complete. Its bytes then go straight to `message`.
     private var length: Int?
+    private var message: [UInt8] = []
 
     init(
         _ stream: LinkActivity.Stream, core: MeshCore, connection: MeshConnection, deliver: @escaping ([UInt8]) -> Void
@@ -33,9 +38,14 @@ final class RaftStreamReader: ConnectionUser {
     }
 
     private func consume(_ bytes: inout ByteBuffer) {
-        while bytes.readableBytes > 0, let length = measure(bytes), let message = bytes.readBytes(length: length) {
+        while bytes.readableBytes > 0, let length = measure(bytes) {
+            let count = min(length - message.count, bytes.readableBytes)
+            message.reserveCapacity(min(length, Self.maxReservation))
+            bytes.withUnsafeReadableBytes { message += Bytes(rebasing: $0[..<count]) }
+            bytes.moveReaderIndex(forwardBy: count)
+            guard message.count == length else { return }
             self.length = nil
-            deliver(message)
+            deliver(exchange(&message, with: []))
         }
         guard bytes.readableBytes > 0, connection.isOpen else { return }
         // The copy releases the bytes that were consumed.
