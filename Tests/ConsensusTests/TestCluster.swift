@@ -16,7 +16,7 @@ final class HashMachine: StateMachine {
     /// Snapshots that it has been given.
     let restores = Atomic<UInt64>(0)
 
-    func apply(index: UInt64, command: [UInt8]) -> AppliedCommand {
+    func apply(index: UInt64, command: ArraySlice<UInt8>) -> AppliedCommand {
         if command == [0xff] { return .unknown("operation 255") }
         return locked.withLock { state in
             for byte in command { state.hash = (state.hash ^ UInt64(byte)) &* 0x100_0000_01b3 }

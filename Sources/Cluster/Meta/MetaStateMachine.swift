@@ -74,7 +74,8 @@ package final class MetaStateMachine: StateMachine {
 
     // MARK: StateMachine
 
-    package func apply(index: UInt64, command bytes: [UInt8]) -> AppliedCommand {
+    package func apply(index: UInt64, command encoded: some Sequence<UInt8>) -> AppliedCommand {
+        let bytes = Array(encoded)
         let (applied, change) = working.withLock { working -> (AppliedCommand, MetaChange) in
             let command: MetaCommand
             let key: CommandKey

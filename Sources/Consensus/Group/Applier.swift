@@ -16,7 +16,7 @@ struct Applier {
         let next = index + 1
         var results: [[UInt8]] = []
         if next > machineIndex, entry.kind == .commands {
-            guard let commands = entry.data.withUnsafeBytes(EntryBatch.decode) else {
+            guard let commands = EntryBatch.decode(entry.data) else {
                 throw Failure(reason: "entry \(next) of the Raft log has a format that this version cannot read")
             }
             for command in commands {

@@ -27,24 +27,24 @@ enum EntryBatch {
     }
 
     /// - Returns: nil when the bytes are no entry of this format: of a later version, or not from here.
-    static func decode(_ entry: UnsafeRawBufferPointer) -> [[UInt8]]? {
+    static func decode(_ entry: ArraySlice<UInt8>) -> [ArraySlice<UInt8>]? {
         guard entry.count >= header, word(entry, 0) == format else { return nil }
         let count = Int(word(entry, 4))
         guard count <= (entry.count - header) / 4 else { return nil }
-        var commands: [[UInt8]] = []
+        var commands: [ArraySlice<UInt8>] = []
         commands.reserveCapacity(count)
         var at = header
         for _ in 0..<count {
             guard entry.count - at >= 4 else { return nil }
             let length = Int(word(entry, at))
             guard entry.count - at - 4 >= length else { return nil }
-            commands.append([UInt8](UnsafeRawBufferPointer(rebasing: entry[(at + 4)..<(at + 4 + length)])))
+            commands.append(entry.dropFirst(at + 4).prefix(length))
             at += size(ofCommand: length)
         }
         return padded(at) == entry.count ? commands : nil
     }
 
-    private static func word(_ bytes: UnsafeRawBufferPointer, _ offset: Int) -> UInt32 {
-        UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
+    private static func word(_ bytes: ArraySlice<UInt8>, _ offset: Int) -> UInt32 {
+        UInt32(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self) })
     }
 }

@@ -4,7 +4,8 @@
 package protocol StateMachine: AnyObject, Sendable {
     /// Applies a committed command. Must not fail: a command that is wrong is answered in the result, which only the
     /// node that proposed it sees. Deterministic: no clock, no randomness, no hash order.
-    func apply(index: UInt64, command: [UInt8]) -> AppliedCommand
+    /// - Parameter command: shares the memory of its entry, which may hold other commands.
+    func apply(index: UInt64, command: ArraySlice<UInt8>) -> AppliedCommand
 
     /// The whole state, in chunks, as of the last command applied.
     func encodeSnapshot() -> [[UInt8]]

@@ -38,8 +38,10 @@ final class Proposer {
 
     var hasFailed: Bool { progress.hasFailed.load(ordering: .acquiring) }
 
-    func propose(_ entry: [UInt8], _ urgency: Urgency = .immediate) {
-        guard raft != nil else { return log.append(entry) }
+    func propose(_ entry: [UInt8]) { entry.withUnsafeBytes { propose($0, .immediate) } }
+
+    func propose(_ entry: Bytes, _ urgency: Urgency) {
+        guard raft != nil else { return log.append(Array(entry)[...]) }
         EntryLog.split(entry) { waiting.append($0) }
         let due =
             switch urgency {

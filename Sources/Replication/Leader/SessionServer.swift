@@ -121,10 +121,10 @@ final class SessionServer {
         }
         guard let node = updates.nodes.values.first(where: { $0.endpoint == endpoint }) else { return }
         switch kind {
-        case .batch: proposer.propose(Array(body))
+        case .batch: proposer.propose(body, .immediate)
         case .delayableBatch:
             let urgency = Urgency(rawValue: input.byte()) ?? .immediate
-            proposer.propose(Array(input.rest), urgency)
+            proposer.propose(input.rest, urgency)
         case .report: node.report = NodeReport(&input)
         case .relay: updates.relay(Relay(&input), from: node)
         case .unsentRequest: updates.add(UnsentRequest(&input))

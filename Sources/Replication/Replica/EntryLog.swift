@@ -9,6 +9,9 @@ import Synchronization
 /// Raft's snapshot is this queue and the number of the entry before it, so taking one never waits for the disk. A core
 /// whose store ends before that number copies another core's. Thread-safe. [ADR-0032]
 final class EntryLog: StateMachine {
+    /// An encoded ``LogEntry``. It shares the memory of its Raft entry, unless it came in fragments.
+    typealias Entry = ArraySlice<UInt8>
+
     struct UnknownSnapshot: Error, CustomStringConvertible {
         var description: String { "the session log's snapshot needs a newer version" }
     }
@@ -26,7 +29,7 @@ final class EntryLog: StateMachine {
         var lineage: UInt64 = 0
         /// The sequence before the first of `entries`.
         var start: UInt64 = 0
-        var entries: Deque<[UInt8]> = []
+        var entries: Deque<Entry> = []
         var bytes = 0
         /// The first entries, which the log's thread has taken.
         var taken = (count: 0, bytes: 0)
@@ -34,7 +37,8 @@ final class EntryLog: StateMachine {
     }
 
     private static let format: UInt8 = 1
-    private static let fragmentBytes = 256 << 10
+    /// With the headers, a fragment fills one Raft entry of ``DataGroup``.
+    private static let fragmentBytes = (512 << 10) - 64
     /// Beyond this the entries are dropped, and the core copies a store instead.
     private static let maxBytes = 768 << 20
 
@@ -64,20 +68,20 @@ final class EntryLog: StateMachine {
     }
 
     /// Calls `body` with the Raft commands that carry an entry.
-    static func split(_ entry: [UInt8], _ body: ([UInt8]) -> Void) {
-        guard entry.count > fragmentBytes else { return body(entry) }
+    static func split(_ entry: Bytes, _ body: ([UInt8]) -> Void) {
+        guard entry.count > fragmentBytes else { return body(Array(entry)) }
         for offset in stride(from: 0, to: entry.count, by: fragmentBytes) {
-            body(
-                OutputBuffer.encode { buffer in
-                    buffer.append(Kind.fragment)
-                    buffer.append(littleEndian: UInt64(entry.count))
-                    buffer.append(littleEndian: UInt64(offset))
-                    entry[offset...].prefix(fragmentBytes).withUnsafeBytes { buffer.append($0) }
-                })
+            var command = OutputBuffer.encode { buffer in
+                buffer.append(Kind.fragment)
+                buffer.append(littleEndian: UInt64(entry.count))
+                buffer.append(littleEndian: UInt64(offset))
+            }
+            command += Bytes(rebasing: entry[offset...].prefix(fragmentBytes))
+            body(command)
         }
     }
 
-    func append(_ command: [UInt8]) {
+    func append(_ command: ArraySlice<UInt8>) {
         let wasIdle = state.withLock { state in
             let wasIdle = state.entries.count == state.taken.count
             guard let entry = Self.entry(completedBy: command, &state), state.lineage != 0 else { return true }
@@ -91,13 +95,13 @@ final class EntryLog: StateMachine {
         if wasIdle { wake() }
     }
 
-    private static func entry(completedBy command: [UInt8], _ state: inout State) -> [UInt8]? {
+    private static func entry(completedBy command: ArraySlice<UInt8>, _ state: inout State) -> Entry? {
         guard command.first == Kind.origin || command.first == Kind.fragment else {
             // A leader has failed in the middle of an entry.
             if !state.partial.isEmpty { state.partial = [] }
             return command
         }
-        return command.withUnsafeBytes { bytes in
+        return command.withUnsafeBytes { bytes -> Entry? in
             var input = StoredReader(bytes)
             let (kind, first, second) = (input.byte(), input.integer(UInt64.self), input.integer(UInt64.self))
             guard kind == Kind.fragment else {
@@ -105,8 +109,9 @@ final class EntryLog: StateMachine {
                 return nil
             }
             if second != state.partial.count { state.partial = [] }
+            if second == 0 { state.partial.reserveCapacity(min(Int(clamping: first), maxBytes)) }
             if second == state.partial.count { state.partial += input.rest }
-            return state.partial.count == first ? exchange(&state.partial, with: []) : nil
+            return state.partial.count == first ? exchange(&state.partial, with: [])[...] : nil
         }
     }
 
@@ -114,11 +119,11 @@ final class EntryLog: StateMachine {
 
     /// The next entries, about `maxBytes` of them. They stay here until they are released.
     /// - Returns: `after` is the sequence before the first; nil until the origin is known.
-    func take(maxBytes: Int) -> (lineage: UInt64, after: UInt64, entries: [[UInt8]])? {
+    func take(maxBytes: Int) -> (lineage: UInt64, after: UInt64, entries: [Entry])? {
         state.withLock { state in
             guard state.lineage != 0 else { return nil }
             let (after, limit) = (state.start + UInt64(state.taken.count), state.taken.bytes + maxBytes)
-            var entries: [[UInt8]] = []
+            var entries: [Entry] = []
             while state.taken.count < state.entries.count, state.taken.bytes < limit {
                 let entry = state.entries[state.taken.count]
                 entries.append(entry)
@@ -142,19 +147,25 @@ final class EntryLog: StateMachine {
 
     // MARK: StateMachine
 
-    func apply(index: UInt64, command: [UInt8]) -> AppliedCommand {
+    func apply(index: UInt64, command: ArraySlice<UInt8>) -> AppliedCommand {
         append(command)
         return .result([])
     }
 
     func encodeSnapshot() -> [[UInt8]] {
         let state = state.withLock { $0 }
-        let snapshot = OutputBuffer.encode { buffer in
+        var snapshot = OutputBuffer.encode { buffer in
             buffer.append(Self.format)
             buffer.append(littleEndian: state.lineage)
             buffer.append(littleEndian: state.start)
             buffer.append(counted: state.partial)
-            buffer.append(list: state.entries) { buffer.append(counted: $0) }
+            buffer.append(littleEndian: UInt32(state.entries.count))
+        }
+        // The entries are megabytes under load, so they are copied once.
+        snapshot.reserveCapacity(snapshot.count + 4 * state.entries.count + state.bytes)
+        for entry in state.entries {
+            withUnsafeBytes(of: UInt32(entry.count).littleEndian) { snapshot += $0 }
+            snapshot += entry
         }
         return [snapshot]
     }
@@ -165,7 +176,7 @@ final class EntryLog: StateMachine {
             guard input.byte() == Self.format else { throw UnknownSnapshot() }
             var state = State(lineage: input.integer(), start: input.integer())
             state.partial = Array(input.counted())
-            state.entries = Deque(input.list { Array($0.counted()) })
+            state.entries = Deque(input.list { Array($0.counted())[...] })
             state.bytes = state.entries.reduce(0) { $0 + $1.count }
             guard !input.hasFailed else { throw UnknownSnapshot() }
             return state

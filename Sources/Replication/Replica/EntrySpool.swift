@@ -31,21 +31,21 @@ final class EntrySpool {
 
     var isEmpty: Bool { start == end }
 
-    func append(_ entries: [[UInt8]]) throws(StorageError) {
+    func append(_ entries: [EntryLog.Entry]) throws(StorageError) {
         let buffer = OutputBuffer()
-        for entry in entries { buffer.append(counted: entry) }
+        for entry in entries { entry.withUnsafeBytes { buffer.append(counted: $0) } }
         try files.write(buffer.bytes, to: descriptor, at: writeOffset, path: path)
         writeOffset += buffer.count
         end += UInt64(entries.count)
     }
 
     /// Takes the next entries, about `maxBytes` of them.
-    func take(maxBytes: Int) throws(StorageError) -> [[UInt8]] {
-        var entries: [[UInt8]] = []
+    func take(maxBytes: Int) throws(StorageError) -> [EntryLog.Entry] {
+        var entries: [EntryLog.Entry] = []
         let limit = readOffset + maxBytes
         while !isEmpty, readOffset < limit {
             let size = try read(4).withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
-            entries.append(try read(Int(size)))
+            entries.append(try read(Int(size))[...])
             start += 1
         }
         return entries

@@ -184,7 +184,7 @@ final class SessionReplica {
         self.lineage = lineage
         do throws(SessionMachine.Failure) {
             if spool == nil, continues(lineage, after: after) { return try apply(entries, after: after) }
-            let spooled: (after: UInt64, entries: [[UInt8]])
+            let spooled: (after: UInt64, entries: [EntryLog.Entry])
             do throws(StorageError) { spooled = try exchangeWithSpool(entries, after: after) } catch {
                 // As on a full disk. The next entries begin another spool, and so another copy.
                 (spool, hasCopy, self.lineage) = (nil, false, nil)
@@ -207,8 +207,8 @@ final class SessionReplica {
 
     /// - Returns: the entries that can be applied.
     private func exchangeWithSpool(
-        _ entries: [[UInt8]], after: UInt64
-    ) throws(StorageError) -> (after: UInt64, entries: [[UInt8]]) {
+        _ entries: [EntryLog.Entry], after: UInt64
+    ) throws(StorageError) -> (after: UInt64, entries: [EntryLog.Entry]) {
         if spool.map({ after > $0.end }) ?? true {
             (spool, hasCopy) = (try EntrySpool(path: folder.spool, files: folder.files, after: after), false)
         }
@@ -224,7 +224,7 @@ final class SessionReplica {
         return next
     }
 
-    private func apply(_ entries: [[UInt8]], after: UInt64) throws(SessionMachine.Failure) -> UInt64? {
+    private func apply(_ entries: [EntryLog.Entry], after: UInt64) throws(SessionMachine.Failure) -> UInt64? {
         let (before, oversized) = (machine.position.sequence, machine.oversizedCommands)
         assert(entries.isEmpty || after <= before, "The entries continue the store without a gap.")
         assert(entries.isEmpty || !isDamaged, "A damaged store applies nothing.")

@@ -61,7 +61,7 @@ final class LocalWorld: Sendable {
         if let known = log(of: id) {
             // As an engine does with a machine that knows nothing yet.
             for (index, command) in known.state.withLock({ $0.log }).enumerated() {
-                _ = machine.apply(index: UInt64(index + 1), command: command)
+                _ = machine.apply(index: UInt64(index + 1), command: command[...])
             }
             return WorldConsensus(self, id, name, known.open(name, id: id, machine: machine))
         }

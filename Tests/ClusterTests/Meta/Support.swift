@@ -144,7 +144,7 @@ final class LocalLog: Sendable {
             defer { state.missed = [] }
             return state.missed
         }
-        for entry in missed { _ = entry.machine.apply(index: entry.index, command: entry.command) }
+        for entry in missed { _ = entry.machine.apply(index: entry.index, command: entry.command[...]) }
         let (error, machines, index) = state.withLock {
             state -> (ProposalError?, [(String, any StateMachine)], UInt64) in
             guard state.leader == name else { return (.notLeader(state.leader), [], 0) }
@@ -162,7 +162,7 @@ final class LocalLog: Sendable {
         guard !machines.isEmpty else { return .failure(error ?? .refused("no machine")) }
         var answer: Result<[UInt8], ProposalError> = .failure(.outcomeUnknown)
         for (owner, machine) in machines {
-            switch machine.apply(index: index, command: command) {
+            switch machine.apply(index: index, command: command[...]) {
             case .result(let bytes): if owner == name { answer = .success(bytes) }
             case .unknown(let text): if owner == name { answer = .failure(.refused(text)) }
             }
