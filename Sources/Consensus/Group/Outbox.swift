@@ -54,10 +54,26 @@ struct Outbox {
     /// - Parameter isBallotStored: no message leaves before the term and the vote that it depends on are synced.
     mutating func flush(isBallotStored: Bool) {
         guard isBallotStored else { return held.removeFirst(max(0, held.count - Self.maxHeld)) }
+        var previous: RaftMessage?
+        var bytes: [UInt8] = []
         for envelope in held {
             guard let transport, transport.backlog(to: envelope.id) < Self.maxBacklog else { continue }
-            transport.send(envelope.message.encoded(using: scratch), to: envelope.id, name: envelope.name)
+            // Followers that are level get the same message, and share its bytes.
+            if previous?.isSameAppend(as: envelope.message) != true { bytes = envelope.message.encoded(using: scratch) }
+            previous = envelope.message
+            transport.send(bytes, to: envelope.id, name: envelope.name)
         }
         held.removeAll(keepingCapacity: true)
+    }
+}
+
+extension RaftMessage {
+    /// For two messages of one member. A leader never replaces its entries, so their indexes identify them within a term.
+    fileprivate func isSameAppend(as other: RaftMessage) -> Bool {
+        guard term == other.term, case .append(let first) = body, case .append(let second) = other.body else {
+            return false
+        }
+        return first.previousIndex == second.previousIndex && first.previousTerm == second.previousTerm
+            && first.commitIndex == second.commitIndex && first.entries.count == second.entries.count
     }
 }
