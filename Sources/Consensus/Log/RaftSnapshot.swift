@@ -40,14 +40,14 @@ struct RaftSnapshot: Sendable {
     }
 
     func write(in folder: String, files: any FileOperations) throws(StorageError) {
-        let bytes = OutputBuffer.encode { buffer in
-            buffer.append(littleEndian: Self.magic)
-            buffer.append(littleEndian: Self.format)
-            buffer.append(littleEndian: time)
-            position.encode(to: buffer)
-            buffer.append(littleEndian: Chunks.checksum(buffer.bytes))
-            state.encode(to: buffer)
-        }
-        try files.replaceFile(Self.path(in: folder), with: bytes)
+        let buffer = OutputBuffer(capacity: state.byteCount + 4096)
+        defer { withExtendedLifetime(buffer) {} }
+        buffer.append(littleEndian: Self.magic)
+        buffer.append(littleEndian: Self.format)
+        buffer.append(littleEndian: time)
+        position.encode(to: buffer)
+        buffer.append(littleEndian: Chunks.checksum(buffer.bytes))
+        state.encode(to: buffer)
+        try files.replaceFile(Self.path(in: folder), with: buffer.bytes)
     }
 }

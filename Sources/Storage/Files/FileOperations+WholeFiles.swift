@@ -26,6 +26,12 @@ extension FileOperations {
     /// Replaces the file atomically, and syncs it. Only one thread at a time may replace a path; `WholeFile` is for files
     /// that several processes write.
     package func replaceFile(_ path: String, with bytes: [UInt8]) throws(StorageError) {
+        try bytes.withUnsafeBytes { bytes in
+            Result { () throws(StorageError) in try replaceFile(path, with: bytes) }
+        }.get()
+    }
+
+    package func replaceFile(_ path: String, with bytes: UnsafeRawBufferPointer) throws(StorageError) {
         let temporary = path + ".new"
         // An existing file would keep its owner and mode.
         if exists(temporary) { try check(remove(temporary), "unlink", temporary) }
@@ -33,9 +39,7 @@ extension FileOperations {
         try check(Int(descriptor), "open", temporary)
         defer { close(descriptor) }
         do throws(StorageError) {
-            try bytes.withUnsafeBytes { bytes in
-                Result { () throws(StorageError) in try write(bytes, to: descriptor, at: 0, path: temporary) }
-            }.get()
+            try write(bytes, to: descriptor, at: 0, path: temporary)
             try check(sync(descriptor), "fdatasync", temporary)
             try check(rename(temporary, to: path), "rename", path)
         } catch {
