@@ -54,7 +54,9 @@ package final class SharedQueueTable {
     }
 
     private func growingQueue(named bytes: Bytes, _ makeQueue: MakeQueue) throws(StorageError) -> StoredQueue {
-        if let current, name.dropFirst().elementsEqual(bytes) { return current }
+        if let current, name.withUnsafeBytes({ compareBytes(Bytes(rebasing: $0.dropFirst()), bytes) }) == 0 {
+            return current
+        }
         current = nil
         name.removeAll(keepingCapacity: true)
         name.append(RowCommand.queuePrefix)
