@@ -37,6 +37,8 @@ struct BatchStream {
     var nextUnsent: Batch? { sentCount < batches.count - (deadline == nil ? 0 : 1) ? batches[sentCount] : nil }
     /// Monotonic milliseconds at which the open batch closes; nil without one.
     var deadline: Int64? { pacer.pending?.deadline }
+    /// See ``CommitPacer/expectedDeadline``.
+    var expectedDeadline: Int64 { pacer.expectedDeadline }
 
     /// - Returns: the number of the batch that has the commands.
     mutating func append(

@@ -12,6 +12,8 @@ struct CommitPacer {
     let window: Int64
     /// The urgency and the deadline of the unsent commands; nil without any.
     private(set) var pending: (urgency: Urgency, deadline: Int64)?
+    /// The deadline of the next batch, if the last one was delayed: under steady load another follows.
+    private(set) var expectedDeadline = Int64.min
     /// When the first of the pending ``Urgency/paced`` commands arrived.
     private var delayedAt: Int64?
     private var lastArrival = Int64.min / 2
@@ -45,7 +47,7 @@ struct CommitPacer {
         if let delayedAt, urgency == .paced {
             let wasUseful = 2 * (lastArrival - delayedAt) >= deadline - delayedAt
             score = wasUseful ? min(Self.maxScore, score + 1) : max(-1, score - Self.penalty)
-            if score < 0 { pausedUntil = now + Self.pausedWindows * window }
+            if score < 0 { pausedUntil = now + Self.pausedWindows * window } else { expectedDeadline = now + window }
         }
         if urgency != .background { lastSend = now }
         pending = nil

@@ -34,6 +34,8 @@ package final class SessionLogClient: @unchecked Sendable {
     private let rows: SharedRowLog
     /// Makes the log's thread call ``sendDueBatch(now:)``.
     private let wakeTimer: @Sendable () -> Void
+    /// Monotonic milliseconds by which that thread calls it without being woken.
+    private var timer: Int64?
     private let lock = Monitor()
     private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
     private var registration: Registration
@@ -139,25 +141,28 @@ package final class SessionLogClient: @unchecked Sendable {
         _ commands: OutputBuffer, _ urgency: Urgency, walSequence: UInt64, shard: Int?, completion: Completion?
     ) -> UInt64 {
         let now = runtime.now
-        let deadline = stream.deadline
         if stream.isEmpty, state.contains(.served) { progressAt = now }
         // A lone node's commit costs less than the wake-up that a delay needs.
         let number = stream.append(
             commands.bytes, urgency: state.contains(.hasPeers) ? urgency : .immediate, walSequence: walSequence,
             shard: shard, completion: completion, now: now)
-        if let next = stream.deadline, next < deadline ?? .max { wakeTimer() }
+        if let deadline = stream.deadline, deadline < timer ?? .max {
+            timer = deadline
+            wakeTimer()
+        }
         sendBatches()
         if stream.bytes > Self.highWaterMark { publishState(now: nil) }
         return number
     }
 
     /// Sends the open batch if it has waited long enough.
-    /// - Returns: monotonic milliseconds at which to call again; nil if no batch is open.
+    /// - Returns: monotonic milliseconds at which to call again; nil if no batch is open or expected.
     func sendDueBatch(now: Int64) -> Int64? {
         lock.withLock {
             stream.closeIfDue(now: now)
             sendBatches()
-            return stream.deadline
+            timer = stream.deadline ?? (stream.expectedDeadline > now ? stream.expectedDeadline : nil)
+            return timer
         }
     }
 

@@ -22,29 +22,21 @@ final class LoopInbox: @unchecked Sendable {
     /// - Returns: false if the thread has ended.
     @discardableResult
     func post(_ item: Item) -> Bool {
-        monitor.withLock {
-            guard !isClosed else { return false }
-            items.append(item)
-            signal()
-            return true
+        signal {
+            if !isClosed { items.append(item) }
+            return !isClosed
         }
     }
 
-    func wake(checksRole: Bool = false) {
-        monitor.withLock {
-            self.checksRole = self.checksRole || checksRole
-            signal()
-        }
-    }
+    func wake(checksRole: Bool = false) { signal { self.checksRole = self.checksRole || checksRole } }
+    func close() { signal { isClosed = true } }
 
-    func close() {
-        monitor.withLock {
-            isClosed = true
-            signal()
-        }
+    /// Wakes the thread after the lock is released, so that it does not wake only to wait for the lock.
+    private func signal<Value>(after change: () -> Value) -> Value {
+        let (value, wakes) = monitor.withLock { (change(), !exchange(&isWoken, with: true) && deferrals == 0) }
+        if wakes { monitor.wakeAll() }
+        return value
     }
-
-    private func signal() { if !exchange(&isWoken, with: true), deferrals == 0 { monitor.wakeAll() } }
 
     /// Waits until there is something to take.
     /// - Returns: false once it is closed and empty.
