@@ -1,4 +1,5 @@
 package import ConfigSchema
+import Dispatcher
 package import HTTPClient
 import RowQueue
 import RuleEngine
