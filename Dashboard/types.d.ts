@@ -295,6 +295,7 @@ interface Sink {
   p50_ms?: number | null;
   p99_ms?: number | null;
   dead_letters: number;
+  senders?: string[] | null;
 }
 interface Attempt {
   at: number;

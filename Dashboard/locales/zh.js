@@ -704,6 +704,7 @@ export default {
   "Send it as HTTP Basic authentication, for example with curl -u.": "请通过 HTTP Basic 认证发送，例如 curl -u。",
   "Send only when": "仅在满足条件时发送",
   "Send test": "发送测试",
+  "Sent by {nodes}": "由 {nodes} 发送",
   "sent to another node": "已引导至其他节点",
   "Sent {n} result.|Sent {n} results.": "已发送 {n} 条结果。",
   Session: "会话",

@@ -44,6 +44,7 @@ function header(sink, current, refresh) {
         h("span", {}, actionType(sink.type)),
         sink.url && h("span", { class: "mono" }, sink.url),
         rules.length > 0 && h("span", {}, t("Rules"), " ", joined(rules.map(ruleLink), ", ")),
+        sink.senders && h("span", {}, t("Sent by {nodes}", { nodes: sink.senders.join(", ") })),
       ),
     }),
     sink.health.next && healthNotice(sink.health),

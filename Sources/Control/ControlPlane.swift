@@ -158,6 +158,7 @@ package final class ControlPlane: Sendable {
 
     /// This node and the other members, also those that are down; sorted.
     package var members: [String] { (cluster?.others ?? []).union([node.name]).sorted() }
+    var others: [String] { members.filter { $0 != node.name } }
 
     /// Runs an operation on several nodes at once.
     /// - Parameters:

@@ -1,7 +1,7 @@
 import Broker
 import RuleFiles
 
-/// A rule with one node's counters.
+/// A rule with one node's counters, or with their sums.
 package struct RuleRecord: ControlMessage {
     package var id: String
     package var name: String
@@ -30,6 +30,8 @@ package struct RuleRecord: ControlMessage {
     package var stateKind: String?
     /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
     package var health: Health?
+    /// The nodes whose counters the sums lack; nil if there is none.
+    package var missingNodes: [String]?
 
     package struct Action: ControlMessage {
         package var name: String

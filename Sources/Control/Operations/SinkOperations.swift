@@ -30,7 +30,7 @@ package enum SinkOperations {
         package var id: String
         /// The `webhook-id` of a failing request; nil for all stuck rows.
         package var webhookId: String?
-        /// Nil lets a node that has no such row ask the one that sends the replicated rows.
+        /// Nil lets the node also ask the others.
         package var isLocal: Bool?
 
         package init(id: String, webhookId: String?, isLocal: Bool? = nil) {
@@ -42,7 +42,7 @@ package enum SinkOperations {
 
     package struct RetryRequest: ControlMessage {
         package var id: String
-        /// Nil lets the node also ask the one that sends the replicated rows.
+        /// Nil lets the node also ask the others.
         package var isLocal: Bool?
 
         package init(id: String, isLocal: Bool? = nil) {
@@ -57,6 +57,8 @@ package enum SinkOperations {
         package var rows: Int
         /// An operator has paused it, so nothing is sent until it is resumed.
         package var paused: Bool
+        /// The nodes that have not answered; nil if there is none.
+        package var missingNodes: [String]?
     }
 
     package struct ResendRequest: ControlMessage {
@@ -74,6 +76,8 @@ package enum SinkOperations {
         package var id: String
         /// Their `webhook-id`s.
         package var skipped: [String]
+        /// The nodes that have not answered; nil if there is none.
+        package var missingNodes: [String]?
     }
 
     package struct TestResult: ControlMessage {
@@ -169,37 +173,42 @@ package enum SinkOperations {
     }
 
     /// Ends every delay that a failure has caused.
-    package static let retry: ControlOperation<RetryRequest, Retried> = .change("sinks.retry", audit: \.id) {
+    package static let retry: ControlOperation<RetryRequest, Retried> = ControlOperation<RetryRequest, Retried>.change(
+        "sinks.retry", audit: \.id
+    ) {
         plane, caller, request in
         let sink = try sink(request.id, plane)
-        var rows = try sink.retry()
-        let status = sink.status()
-        if request.isLocal != true, let sender = status.sender, sender != plane.nodeName {
-            rows += try plane.run(retry, RetryRequest(id: sink.id, isLocal: true), as: caller, on: sender).rows
-        }
-        return Retried(id: sink.id, rows: rows, paused: status.isPaused)
-    }
+        let rows = try sink.retry()
+        let others = try plane.gather(
+            retry, RetryRequest(id: sink.id, isLocal: true), as: caller, on: request.isLocal == true ? [] : plane.others
+        )
+        return Retried(
+            id: sink.id, rows: others.values.reduce(rows) { $0 + $1.rows }, paused: sink.queue.isPaused,
+            missingNodes: others.missingNodes.isEmpty ? nil : others.missingNodes)
+    }.with(peerTimeout: .seconds(4))
 
     /// Makes failing rows dead letters, so that the rows behind them are sent.
-    package static let skip: ControlOperation<SkipRequest, Skipped> = .change(
+    package static let skip: ControlOperation<SkipRequest, Skipped> = ControlOperation<SkipRequest, Skipped>.change(
         "sinks.skip", audit: { "\($0.id) \($0.webhookId ?? "")" }
     ) { plane, caller, request in
         let sink = try sink(request.id, plane)
         var ids = try sink.skip(request.webhookId)
-        if ids.isEmpty, request.isLocal != true, let sender = sink.status().sender, sender != plane.nodeName {
-            ids = try plane.run(
-                skip, SkipRequest(id: sink.id, webhookId: request.webhookId, isLocal: true), as: caller, on: sender
-            ).skipped
-        }
+        let isDone = request.isLocal == true || request.webhookId != nil && !ids.isEmpty
+        let others = try plane.gather(
+            skip, SkipRequest(id: sink.id, webhookId: request.webhookId, isLocal: true), as: caller,
+            on: isDone ? [] : plane.others)
+        ids += others.values.flatMap(\.skipped)
+        let missing = others.missingNodes
         guard !ids.isEmpty else {
             let what = request.webhookId.map { "no failing request with the webhook-id \($0)" } ?? "no stuck row"
+            let unknown = missing.isEmpty ? "" : ", but \(missing.joined(separator: ", ")) did not answer"
             throw ControlError(
                 .notFound,
-                "\(request.id) has \(what)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(request.id)' shows as a retry"
+                "\(request.id) has \(what)\(unknown)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(request.id)' shows as a retry"
             )
         }
-        return Skipped(id: sink.id, skipped: ids)
-    }
+        return Skipped(id: sink.id, skipped: ids, missingNodes: missing.isEmpty ? nil : missing)
+    }.with(peerTimeout: .seconds(4))
 
     /// Sends one real request. A refusal by the receiver is a result, not an error.
     package static let test = ControlOperation<TestRequest, TestResult>.change("sinks.test", audit: \.id) {

@@ -2,7 +2,7 @@ import Dispatcher
 import FoundationEssentials
 import RowQueue
 
-/// A sink with one node's counters.
+/// A sink with one node's counters, or with their sums.
 package struct SinkRecord: ControlMessage {
     package var id: String
     package var type: String
@@ -23,18 +23,23 @@ package struct SinkRecord: ControlMessage {
     package var oldestAgeMs: Int?
     /// It may quote a row, so a viewer does not get it.
     @Nullable package var lastError: String?
+    package var lastErrorAgeMs: Int?
     @Nullable package var lastRefusal: AttemptRecord?
     package var rules: [Use]
     /// Nil for a sink that sends no requests.
     package var requests: Requests?
     /// The rows without an outcome on all nodes.
     package var clusterQueued: Int
-    /// The core that sends the replicated rows.
+    /// The first of ``senders``.
     package var sender: String?
+    /// The cores that send the replicated rows; nil if there is none, and from version 0.3.
+    package var senders: [String]?
     /// What keeps queued rows from being sent sooner: `order`, `receiver`, `rate_limit`, `breaker` or `pause`.
     package var limitedBy: String?
     /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
     package var health: Health?
+    /// The nodes whose counters the sums lack; nil if there is none.
+    package var missingNodes: [String]?
 
     package struct Use: ControlMessage {
         package var id: String
@@ -76,9 +81,11 @@ extension SinkRecord {
             bufferedBytes: sink.bufferedBytes,
             oldestAgeMs: sink.oldestAge.map { Int($0 / .milliseconds(1)) },
             lastError: caller.seesPayloads ? sink.lastError : nil,
+            lastErrorAgeMs: sink.lastErrorAge.map { Int($0 / .milliseconds(1)) },
             lastRefusal: sink.deliveries?.lastRefusal.map { AttemptRecord($0, caller) },
             rules: sink.rules.map { Use(id: $0.ruleID, metrics: metrics($0.counters)) },
-            requests: requests, clusterQueued: sink.clusterRows, sender: sink.sender, limitedBy: sink.limiter?.rawValue)
+            requests: requests, clusterQueued: sink.clusterRows, sender: sink.sender,
+            senders: sink.senders.isEmpty ? nil : sink.senders, limitedBy: sink.limiter?.rawValue)
     }
 }
 
@@ -104,6 +111,8 @@ package struct AttemptRecord: ControlMessage {
     package var clientid: String?
     package var request: RequestRecord?
     package var requestTruncated: Bool?
+    /// The node that sent it; only in a log of several nodes.
+    package var node: String?
 }
 
 extension AttemptRecord {

@@ -45,6 +45,8 @@ package struct SinkSummary: ControlMessage {
     @Nullable package var p50Ms: Double? = nil
     @Nullable package var p99Ms: Double? = nil
     package var deadLetters: Int
+    /// The cores that send the replicated rows; nil if there is none.
+    package var senders: [String]? = nil
     /// Nil in a node's ``Part``.
     package var health: Health? = nil
 
@@ -91,6 +93,7 @@ extension SinkSummary {
             summary.webhook = owner?.kind == .webhook ? owner?.name : nil
             summary.rate = plane.monitor.rates("sink:\(sink.id)").current
             summary.deliveredRate = plane.monitor.rates("delivered:\(sink.id)").current
+            summary.senders = running.flatMap { $0.senders.isEmpty ? nil : $0.senders }
             summary.deadLetters = deadLetters[sink.id] ?? 0
             return Part(summary: summary, buckets: running?.deliveries?.statistics.buckets ?? [])
         }
@@ -141,7 +144,9 @@ extension SinkSummary {
 
 extension SinkSummary {
     /// A node that has had nothing to send is still `connecting`, which says the least.
-    private static let statusOrder = ["connecting", "connected", "stopped", "disconnected"]
+    static func severity(of status: String) -> Int {
+        ["connecting", "connected", "stopped", "disconnected"].firstIndex(of: status) ?? 0
+    }
 
     /// One summary per sink, sorted by name.
     package static func merging(_ parts: [Part]) -> [SinkSummary] {
@@ -158,10 +163,11 @@ extension SinkSummary {
     }
 
     private mutating func add(_ other: SinkSummary) {
-        if Self.statusOrder.firstIndex(of: other.status) ?? 0 > Self.statusOrder.firstIndex(of: status) ?? 0 {
+        if Self.severity(of: other.status) > Self.severity(of: status) {
             (status, statusReason) = (other.status, other.statusReason)
         }
         paused = paused || other.paused
+        senders = senders ?? other.senders
         problems += other.problems.filter { !problems.contains($0) }
         oldestAgeMs = [oldestAgeMs, other.oldestAgeMs].compactMap { $0 }.max()
         nextAttemptMs = [nextAttemptMs, other.nextAttemptMs].compactMap { $0 }.min()

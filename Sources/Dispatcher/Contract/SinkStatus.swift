@@ -23,6 +23,7 @@ package struct SinkStatus: Sendable {
     package internal(set) var nextAttempt: Duration?
     /// Holds no secret and no payload.
     package internal(set) var lastError: String?
+    package internal(set) var lastErrorAge: Duration?
     package internal(set) var isCongested = false
     package internal(set) var problems: [QueueHealth.Problem] = []
     /// Its action was removed, or the node is stopping.

@@ -182,7 +182,8 @@ package final class SinkHandle: Sendable {
         status.refusedRows = report.health.refusedRows
         status.oldestAge = [report.oldest, queued].compactMap { $0 }.min().map { .nanoseconds(max(0, now - $0)) }
         status.nextAttempt = report.nextAttempt.map { .nanoseconds(max(0, $0 - now)) }
-        status.lastError = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
+        let error = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }
+        (status.lastError, status.lastErrorAge) = (error?.text, error.map { .nanoseconds(max(0, now - $0.at)) })
         status.concurrencyLimit = report.concurrencyLimit
         status.isCongested = inbox.isCongested
         status.isDraining = orders.mode != .running || orders.stopAt != nil

@@ -69,12 +69,10 @@ enum DeliveryRoutes {
     private static let requests: [Route] = [
         .get("/actions/{id}/deliveries", "List a webhook's latest requests, newest first", query: ["node"]) {
             request -> Listing<JSONValue> in
-            let attempts = try withNodes(request.gather(SinkOperations.deliveries, Target(id: request["id"])))
+            let attempts = try deliveries(request)
             let unknown: JSONValue = ["topic": .null, "clientid": .null, "request": .null]
             return try request.listing(
-                attempts.sorted { $0["at"]?.integer ?? 0 > $1["at"]?.integer ?? 0 }.map {
-                    unknown.adding($0.members ?? [:])
-                }, next: Int?.none)
+                attempts.map { unknown.adding(try JSONValue(record: $0).members ?? [:]) }, next: Int?.none)
         },
         .change(.post, "/actions/{id}/pause", "Pause delivery; rows are buffered", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: true))
@@ -83,7 +81,7 @@ enum DeliveryRoutes {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
         .change(.post, "/actions/{id}/retry", "Retry at once, ending every back-off", query: ["node"]) {
-            try $0.broadcast(SinkOperations.retry, .init(id: $0["id"], isLocal: true))
+            _ = try $0.gather(SinkOperations.retry, .init(id: $0["id"], isLocal: true))
         },
         .send(
             .post, "/actions/{id}/resend", "Send a logged request's row once more, from the node that logged it",
@@ -93,7 +91,7 @@ enum DeliveryRoutes {
             try request.rejectMembers(except: ["webhook_id"])
             return try request.plane.run(
                 SinkOperations.resend, .init(id: request["id"], webhookId: resend.webhookId), as: request.caller,
-                on: request.node ?? request.plane.nodeName)
+                on: request.node ?? sender(of: resend.webhookId, request))
         }.with(\.parameters, ["node"]),
         .send(.post, "/actions/{id}/skip", "Turn rows that keep failing into dead letters", body: Skip.self) {
             request, skip in
@@ -123,6 +121,17 @@ enum DeliveryRoutes {
             return try change(DeadLetterOperations.purge, $1, $0)
         },
     ]
+
+    private static func deliveries(_ request: APIRequest) throws -> [AttemptRecord] {
+        AttemptRecord.merging(try request.gather(SinkOperations.deliveries, Target(id: request["id"])))
+    }
+
+    /// The node that has logged the latest request with this id.
+    private static func sender(of webhookID: String, _ request: APIRequest) throws -> String {
+        if let node = try deliveries(request).first(where: { $0.id == webhookID.lowercased() })?.node { return node }
+        let unknown = request.missingNodes.map { ", but \($0.joined(separator: ", ")) did not answer" } ?? ""
+        throw ControlError(.rejected, "the delivery log has no request with the webhook-id \(webhookID)\(unknown)")
+    }
 
     private static func summaries(_ query: SinkSummary.Query, _ request: APIRequest) throws -> [SinkSummary] {
         var sinks = SinkSummary.merging(try request.gather(SinkOperations.summaries, query).flatMap(\.value))

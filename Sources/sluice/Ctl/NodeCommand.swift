@@ -78,7 +78,7 @@ struct NodeTarget: NodeSelection {
 struct ClusterTarget: NodeSelection {
     @OptionGroup var node: NodeTarget
 
-    @Flag(help: "Run on all nodes of the cluster. Exits with 1 if one does not answer.")
+    @Flag(help: "Run on all nodes of the cluster, and show each result. Exits with 1 if one does not answer.")
     var allNodes = false
 }
 

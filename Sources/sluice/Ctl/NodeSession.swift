@@ -15,13 +15,16 @@ struct NodeSession {
     /// - Parameters:
     ///   - completing: adds to a node's response before it is printed.
     ///   - json: what `--json` prints instead of the response itself.
+    ///   - merging: makes one response of those of all nodes, unless `--all-nodes` asks for each.
     func show<Request, Response>(
         _ operation: ControlOperation<Request, Response>, _ request: Request,
         completing: (Response) throws -> Response = { $0 }, json: (Response) throws -> any Encodable = { $0 },
+        merging: ((Gathered<Response>) throws -> Response)? = nil,
         text: (Response) throws -> String
     ) throws {
         guard isClusterWide else {
-            let response = try completing(client.run(operation, request))
+            let response = try completing(
+                merging.map { try merged(client.gather(operation, request), by: $0) } ?? client.run(operation, request))
             return try print(json(response), text: text(response))
         }
         let gathered = try client.gather(operation, request).requiringAnswer()
@@ -38,6 +41,26 @@ struct NodeSession {
         try print(items, text: lines)
         try reportMissing(
             gathered.failures.filter { $0.error.kind != .notFound }.map { "\($0.node): \($0.error.message)" })
+    }
+
+    private func merged<Response>(_ gathered: Gathered<Response>, by merge: (Gathered<Response>) throws -> Response)
+        throws -> Response
+    {
+        // A node that is down must not hide what the others say, such as that a name is unknown.
+        if gathered.answers.isEmpty, let refusal = gathered.failures.first(where: { $0.error.kind != .unavailable }) {
+            throw refusal.error
+        }
+        let answers = try gathered.requiringAnswer().answers
+        if answers.count == 1, gathered.failures.isEmpty { return answers[0].value }
+        let response = try merge(gathered)
+        warn(ofMissing: gathered.missingNodes)
+        return response
+    }
+
+    /// For a result that is useful without those nodes, so the command succeeds.
+    func warn(ofMissing nodes: [String]?) {
+        guard let nodes, !nodes.isEmpty else { return }
+        Problems.print(line: "The result is incomplete: \(nodes.joined(separator: ", ")) did not answer.")
     }
 
     /// For a change without a result.

@@ -23,7 +23,18 @@ struct RuleCommands: ParsableCommand {
                 listing.rules = try listing.rules.map { try health.adding(to: $0) }
                 return listing
             }
-            try node.show(RuleOperations.list, Empty(), completing: judged, json: \.rules) { listing in
+            func summed(_ all: Gathered<RuleOperations.Listing>) throws -> RuleOperations.Listing {
+                let parts = Dictionary(grouping: all.values.flatMap(\.rules), by: \.id)
+                var listing = try node.client.run(RuleOperations.list, Empty())
+                listing.rules = listing.rules.map {
+                    $0.withCounters(of: parts[$0.id] ?? [], missingNodes: all.missingNodes)
+                }
+                return listing
+            }
+            // The text has no counters.
+            try node.show(
+                RuleOperations.list, Empty(), completing: judged, json: \.rules, merging: node.isJSON ? summed : nil
+            ) { listing in
                 let shown = ShortForm.naming(among: listing.rules.map(\.id))
                 let rules = listing.rules.map {
                     "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)"
@@ -46,8 +57,13 @@ struct RuleCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             let health = HealthLookup(.rule, on: node)
+            func summed(_ all: Gathered<RuleRecord>) throws -> RuleRecord {
+                try node.client.run(RuleOperations.show, Target(id: id))
+                    .withCounters(of: all.values, missingNodes: all.missingNodes)
+            }
             try node.show(
-                RuleOperations.show, Target(id: id), completing: { try health.adding(to: $0) }, text: \.details)
+                RuleOperations.show, Target(id: id), completing: { try health.adding(to: $0) }, merging: summed,
+                text: \.details)
         }
     }
 

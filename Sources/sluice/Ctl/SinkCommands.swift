@@ -22,7 +22,9 @@ struct SinkCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             let health = HealthLookup(.action, on: node)
             func judged(_ sinks: [SinkRecord]) throws -> [SinkRecord] { try sinks.map { try health.adding(to: $0) } }
-            try node.show(SinkOperations.list, .init(includesDisabled: true), completing: judged) { sinks in
+            try node.show(
+                SinkOperations.list, .init(includesDisabled: true), completing: judged, merging: SinkRecord.merging
+            ) { sinks in
                 let shown = ShortForm.naming(among: sinks.map(\.id))
                 return sinks.lines(or: "No sinks.") { $0.line(as: shown($0.id)) }
             }
@@ -38,6 +40,7 @@ struct SinkCommands: ParsableCommand {
             let health = HealthLookup(.action, on: node)
             try node.show(
                 SinkOperations.show, Target(id: id), completing: { try health.adding(to: $0) },
+                merging: { SinkRecord(merging: $0.answers, missingNodes: $0.missingNodes) },
                 text: { $0.details(askedAs: id) })
         }
     }
@@ -48,7 +51,9 @@ struct SinkCommands: ParsableCommand {
         @Argument(help: idHelp) var id: String
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.deliveries, Target(id: id)) { $0.lines(or: "No deliveries.", \.line) }
+            try node.show(
+                SinkOperations.deliveries, Target(id: id), merging: { AttemptRecord.merging($0.answers) },
+                text: { $0.lines(or: "No deliveries.", \.line) })
         }
     }
 
@@ -82,7 +87,8 @@ struct SinkCommands: ParsableCommand {
         @Argument(help: idHelp) var id: String
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.retry, .init(id: id)) { result in
+            try node.show(SinkOperations.retry, .init(id: id, isLocal: node.isClusterWide ? true : nil)) { result in
+                node.warn(ofMissing: result.missingNodes)
                 let name = ShortForm.naming(result.id)
                 guard !result.paused else {
                     return
@@ -103,7 +109,8 @@ struct SinkCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.skip, .init(id: id, webhookId: webhookID)) { result in
-                result.skipped.lines { "Skipped \($0)." }
+                node.warn(ofMissing: result.missingNodes)
+                return result.skipped.lines { "Skipped \($0)." }
                     + "Next: sluice ctl dlq show --sink '\(id)' --cause skipped\n"
             }
         }
@@ -133,9 +140,14 @@ extension SinkRecord {
             ["queuing=\(clusterQueued - (metrics["inflight"] ?? 0))"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + ["unaffected", "inflight"].compactMap { name in metrics[name].flatMap { $0 > 0 ? "\(name)=\($0)" : nil } }
-            + (sender.map { ["sender=\($0)"] } ?? [])
+            + (senderField.map { ["\($0.name)=\($0.value)"] } ?? [])
         return
             "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", ")), health=\(health.word)}"
+    }
+
+    private var senderField: (name: String, value: String)? {
+        guard let senders, senders.count > 1 else { return sender.map { ("sender", $0) } }
+        return ("senders", senders.joined(separator: " "))
     }
 
     private static let limits = [
@@ -152,8 +164,8 @@ extension SinkRecord {
         if draining { text += ", removed: delivering its remaining rows" }
         if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(name)" }
         text += "\n" + problems.lines { "  \(ShortForm.naming($0))" }
-        if let sender {
-            text += "Cluster:\n" + Text.fields(width: 24, [("sender", sender), ("queued rows", clusterQueued)])
+        if let (label, cores) = senderField {
+            text += "Cluster:\n" + Text.fields(width: 24, [(label, cores), ("queued rows", clusterQueued)])
         }
         if let limitedBy { text += "Limited by:\n  \(limitedBy): \(Self.limits[limitedBy] ?? "")\n" }
         text += "Metrics:\n" + Text.fields(width: 24, Self.metricNames.map { ($0, metrics[$0]) })
@@ -171,6 +183,7 @@ extension AttemptRecord {
             "rows=\(rows)",
             "ms=\(timingsMs["total"] ?? 0)", "id=\(id)",
         ]
+        if let node { parts.append("node=\(node)") }
         if let messageId { parts.append("message_id=\(messageId)") }
         if let error, error != "HTTP status \(status ?? 0)" { parts.append("error=\"\(error)\"") }
         if let location { parts.append("location=\(location)") }

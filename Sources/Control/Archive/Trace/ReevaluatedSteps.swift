@@ -59,7 +59,7 @@ enum ReevaluatedSteps {
                     let reason =
                         sink.deliveries == nil
                         ? "this type of sink keeps no log" : "no dead letter, and not among its latest requests"
-                    add(.sink, sink.id, "not recorded", [reason, "\(sink.counters.queuing) rows are queued"])
+                    add(.sink, sink.id, "not recorded", [reason, "\(sink.clusterRows) rows are queued"])
                 }
             }
         }
