@@ -230,7 +230,10 @@ class Sluice:
         return run_sluice("ctl", "--config", str(self.config), *arguments, check=check, env=self.environment)
 
     def ask(self, command: str, *arguments: str, timeout=30.0):
-        """The data of the node's answer, by its admin socket: as `sluice ctl --json`, without a process. Raises `Refused`."""
+        """The data of the node's answer, by its admin socket: as `sluice ctl --json`, without a process. Raises `Refused`.
+
+        The counters and requests of sinks and rules are this node's own; `sluice ctl` merges those of all nodes.
+        """
         return operations.ask(self.data / "sluice.sock", command, arguments, timeout)
 
     def ctl_json(self, *arguments: str):

@@ -28,6 +28,7 @@ REQUESTS = {
     "rules test": lambda sql: {"sql": sql},
     "sinks pause": lambda sink: {"id": sink, "paused": True},
     "sinks resume": lambda sink: {"id": sink, "paused": False},
+    "sinks skip": lambda sink, webhook_id=None: {"id": sink, "webhook_id": webhook_id},
     "subscriptions list": lambda: LOCAL_LIST,
 }
 NAMES = {"alarms activated": "alarms.list", "sinks resume": "sinks.pause"}
