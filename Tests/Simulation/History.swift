@@ -12,6 +12,7 @@ final class History {
     private let admin: Operator
     private let editor: RuleEditor
     private let review: ClusterReview
+    private var procedures: SenderProcedures { SenderProcedures(world: world, admin: admin) }
     /// Edits and actions that a timer will begin.
     private var scheduled = 0
 
@@ -24,13 +25,25 @@ final class History {
     }
 
     func run() throws(Violation) {
+        let plan = world.senderPlan
+        if plan.beginsAtOldLevel { world.nodes[0].clusterKeys = [SenderProcedures.oldLevelKey] }
         try Membership(world: world).found(on: world.nodes[0])
         for node in world.nodes { world.every(5000) { [admin] in admin.monitor(node) } }
         try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()
         if world.chance(oneIn: 2) { world.rows.isUnavailable = true }
         try grow()
-        for _ in 0..<Self.episodes { try runEpisode() }
+        if plan.beginsAtOldLevel {
+            try settle()
+            try procedures.raiseFeatureLevel(heldBy: world.nodes[0])
+        }
+        for episode in 0..<Self.episodes {
+            if episode == plan.pausedEpisode {
+                try settle()
+                try procedures.pauseDuringDrain()
+            }
+            try runEpisode()
+        }
         try settle()
         world.rows.isUnavailable = false
         editor.enableAll()

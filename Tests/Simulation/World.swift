@@ -16,6 +16,7 @@ final class World {
     let durability: Durability
     let limits: Limits
     let usesDiscovery: Bool
+    let senderPlan: SenderPlan
     /// Only those run that the operator starts.
     private(set) var nodes: [SimulatedNode] = []
     private(set) var rows: RowAudit!
@@ -31,6 +32,7 @@ final class World {
     var scriptedRows: [(id: String, body: String)]?
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
+    var reached: Set<Situation> = []
     /// The first of each check, in order.
     private(set) var violations: [Violation] = []
 
@@ -52,6 +54,7 @@ final class World {
         durability = random.next() % 2 == 0 ? .process : .fsync
         usesDiscovery = random.next() % 3 == 0
         limits = Limits(using: &random)
+        senderPlan = SenderPlan(seed: seed)
         self.random = random
         network.bytesPerMillisecond = bandwidth
         nodes = machines.map { SimulatedNode(host: $0.host, role: $0.role, in: self) }

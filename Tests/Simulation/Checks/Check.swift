@@ -49,6 +49,13 @@ enum Check: String, CaseIterable {
     case rowMisdirected = "row-misdirected"
     case rowOrder = "row-order"
     case rowTwoIDs = "row-two-ids"
+    /// Without a fault, two nodes had requests with replicated rows of one key in flight.
+    case keyTwoSenders = "key-two-senders"
+    /// A row was sent again in a batch with other rows, and so with another id.
+    case batchRegrouped = "batch-regrouped"
+    case pauseIgnored = "pause-ignored"
+    /// An action had several senders below the feature level that allows them.
+    case dividedAtOldLevel = "divided-at-old-level"
     case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
     case inputCountedTwice = "input-counted-twice"

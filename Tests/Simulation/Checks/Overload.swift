@@ -56,7 +56,7 @@ final class Overload {
             rows: rows.count..<rows.count + Self.rowCount, counted: world.drops.total,
             isRefusing: world.chance(oneIn: 3), earlierSessionDrops: sessionDrops)
         subscriber.stall = world.pick(Subscriber.Stall.allCases)
-        world.rows.slowSenders = []
+        world.rows.slowSenders = [:]
         world.rows.slowReceiver = burst.isRefusing ? .refusing : .unavailable
         world.trace(
             "overload",
@@ -183,7 +183,8 @@ final class Overload {
         let counted = world.drops.total.rows - burst.counted.rows
         let detail = "a buffer kept \(kept) of \(acknowledged) rows, and \(counted) drops were counted"
         // A new sender takes over all stored rows. [docs/reference/sinks.md]
-        let mayExceed = world.limits.fullPolicy == .dropNewest && world.rows.slowSenders.count > 1
+        let mayExceed =
+            world.limits.fullPolicy == .dropNewest && world.rows.slowSenders.values.contains { $0.count > 1 }
         if kept * RuleBook.paddingBytes > Limits.bufferBytes, !mayExceed { world.report(.boundExceeded, detail) }
         if kept < acknowledged, (kept + Self.rowWindow) * RuleBook.maxPaddedRowBytes < Limits.bufferBytes {
             world.report(.droppedBelowBound, detail)

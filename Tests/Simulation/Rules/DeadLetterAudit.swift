@@ -65,7 +65,7 @@ final class DeadLetterAudit {
     private func isJustified(_ letter: DeadLetter, _ row: Row?) -> Bool {
         guard let row else { return false }
         guard letter.cause == DeadLetter.removedCause else { return letter.cause == "refused" && refused.contains(row) }
-        let versions = world.rows.books(since: row).map { $0.webhooks.first { $0.receiver == row.receiver } }
+        let versions = world.rows.books(since: row).map { $0.webhook(for: row.receiver) }
         guard row.receiver < RuleBook.receivers else { return false }
         if versions.contains(nil) { return true }
         // A node that has missed edits cannot follow the URL of a webhook without a name. [docs/guide/webhooks.md]

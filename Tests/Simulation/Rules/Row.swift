@@ -22,5 +22,8 @@ struct Row: Hashable, CustomStringConvertible {
         return number % 2 == 0 ? RuleBook.slowReceiver : RuleBook.healthyReceiver
     }
 
+    /// With its topic, its key under `order: key`. The order of a client's rows implies that of each lane.
+    var lane: Int { number % RuleBook.lanes }
+
     var description: String { "row \(number) of \(topic)" }
 }

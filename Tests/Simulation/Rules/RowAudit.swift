@@ -12,12 +12,15 @@ final class RowAudit {
     var outage: Outage?
     var isUnavailable = false
     var slowReceiver: Outage?
-    /// The nodes that have sent requests to that receiver.
-    var slowSenders: Set<String> = []
+    /// By order key, the nodes that have sent requests to that receiver.
+    var slowSenders: [UInt64: Set<String>] = [:]
+    /// Of the webhook that may be paused.
+    var pausedReceiver: Int?
     let streams = [Stream("rows/1", qos: .atLeastOnce), Stream("rows/2", qos: .exactlyOnce)]
     let burst = Stream(RuleBook.burstTopic, qos: .atLeastOnce)
     let deadLetters: DeadLetterAudit
     let qos0: QoS0RowAudit
+    let senders: SenderAudit
 
     private unowned let world: World
     private let order: RowOrder
@@ -40,6 +43,7 @@ final class RowAudit {
         order = RowOrder(in: world)
         deadLetters = DeadLetterAudit(in: world)
         qos0 = QoS0RowAudit(in: world)
+        senders = SenderAudit(in: world)
         for stream in streams + [burst] {
             stream.onAcknowledgement = { [unowned self, topic = stream.topic] in
                 noteAcknowledgement(of: Row(topic: topic, number: $0.number), by: $0.node)
@@ -50,6 +54,8 @@ final class RowAudit {
     private func stream(of row: Row) -> Stream { streams.first { $0.topic == row.topic } ?? burst }
 
     // MARK: Rules and publishers
+
+    func sentAt(_ row: Row) -> Int64 { stream(of: row).messages[row.number].sentAt }
 
     func rulesChanged() { books.append(world.book) }
 
@@ -65,6 +71,7 @@ final class RowAudit {
         owed.append(row)
         order.noteAcknowledgement(of: row, by: node, stream: stream(of: row))
         guard row.topic != burst.topic else { return }
+        guard receiver != pausedReceiver else { return waitingSince[receiver] = nil }
         let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)
         waitingSince[receiver] = since
         // Rows that cannot be read stay queued, and have no other copy with one voter.
@@ -80,7 +87,9 @@ final class RowAudit {
 
     func receive(_ frames: [RowFrame], at receiver: Int, version: Int, from node: SimulatedNode) -> Verdict {
         lastRequests[receiver] = world.now
-        if receiver == RuleBook.slowReceiver { slowSenders.insert(node.name) }
+        if receiver == RuleBook.slowReceiver {
+            for frame in frames { slowSenders[frame.header.orderKey, default: []].insert(node.name) }
+        }
         waitingSince[receiver] = nil
         let rows = frames.compactMap { frame -> (row: Row, frame: RowFrame)? in
             guard let (rendered, row) = Row.parse(frame), row.receiver == receiver, rendered == version else {
@@ -226,9 +235,13 @@ final class RowAudit {
 
     private func checkOrder() {
         let rows = owed.filter { !deadLetters.wasDead($0) }.sorted { $0.number < $1.number }
-        for (_, group) in Dictionary(grouping: rows, by: { "\($0.topic) \($0.receiver)" }).sorted(by: {
-            $0.key < $1.key
-        }) {
+        let byLane = Dictionary(grouping: rows) { "\($0.topic) \($0.receiver) \($0.lane)" }
+        let byClient = Dictionary(
+            grouping: rows.filter { row in !books(since: row).contains { $0.isKeyed(row.receiver) } }
+        ) {
+            "\($0.topic) \($0.receiver)"
+        }
+        for (_, group) in (Array(byLane) + Array(byClient)).sorted(by: { $0.key < $1.key }) {
             order.check(group, of: stream(of: group[0]))
         }
     }

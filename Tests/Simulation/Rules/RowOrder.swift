@@ -1,7 +1,7 @@
 import MQTTCodec
 import RowQueue
 
-/// The arrivals of the rows: a client's come in order, and a QoS 2 message has one delivery id.
+/// The arrivals of the rows: those of a key come in order, and a QoS 2 message has one delivery id.
 ///
 /// The only exceptions to the order are those of docs/guide/durability.md: a dead letter that is replayed, and a row in a
 /// node's own buffer, which is ordered only among the rows of that node.
@@ -41,7 +41,7 @@ final class RowOrder {
             return
         }
         // A second node has made the row for its own buffer, after an edit of the address. [docs/guide/durability.md]
-        let urls = world.rows.books(since: row).compactMap { $0.webhooks.first { $0.receiver == row.receiver }?.url }
+        let urls = world.rows.books(since: row).compactMap { $0.webhook(for: row.receiver)?.url }
         if message.hasMoved, first.buffer != nil || !frame.place.isShared, Set(urls).count > 1 { return }
         world.report(
             .rowTwoIDs,
@@ -71,7 +71,7 @@ final class RowOrder {
         }
     }
 
-    /// - Parameter rows: of one stream and one receiver, ascending, and none has been a dead letter.
+    /// - Parameter rows: of one stream, receiver and key, ascending, and none has been a dead letter.
     func check(_ rows: [Row], of stream: Stream) {
         let arrived = rows.compactMap { row in arrivals[row].map { (row: row, arrival: $0) } }
         var highestRank = -1

@@ -1,6 +1,13 @@
 /// One generation of the cluster's rules: a rule with inline webhooks, which the operator edits, and those of the
 /// ``StateAudit``, the ``QoS0RowAudit``, the ``Overload`` and the republished messages.
 struct RuleBook: Equatable {
+    struct Sending: Equatable {
+        /// Nil for `auto`.
+        var senders: Int?
+        /// Its rows are ordered by topic and ``Row/lane``, and not by their few clients.
+        var isKeyed = false
+    }
+
     struct Webhook: Equatable {
         /// Its receiver. It takes the messages whose numbers leave this remainder.
         let receiver: Int
@@ -10,12 +17,14 @@ struct RuleBook: Equatable {
         var isNamed = false
         var isEnabled = true
         var isBatched = false
+        var sending = Sending()
 
         var url: String { "http://receiver\(receiver).test/\(movesURL ? version : 0)" }
     }
 
     /// Of the edited webhooks.
     static let receivers = 4
+    static let lanes = 4 * receivers
     static let healthyReceiver = 7
     static let slowReceiver = 8
     static let burstTopic = "burst/rows"
@@ -30,6 +39,14 @@ struct RuleBook: Equatable {
     var webhooks: [Webhook] = []
     var state = StateRules()
     var fullPolicy = Limits.FullPolicy.block
+    var burstSending = Sending()
+
+    /// Nil for the receiver of a webhook that is not edited.
+    func webhook(for receiver: Int) -> Webhook? { webhooks.first { $0.receiver == receiver } }
+
+    func isKeyed(_ receiver: Int) -> Bool {
+        receiver >= Self.receivers ? burstSending.isKeyed : webhook(for: receiver)?.sending.isKeyed == true
+    }
 
     func isEnabled(_ receiver: Int) -> Bool {
         receiver >= Self.receivers || webhooks.contains { $0.receiver == receiver && $0.isEnabled }
@@ -41,7 +58,7 @@ struct RuleBook: Equatable {
         \(state.actions)
         rules:
           \(ruleName):
-            sql: SELECT topic, int(payload) AS number FROM "rows/#"
+            sql: SELECT topic, int(payload) AS number, number mod \(Self.lanes) AS lane FROM "rows/#"
             actions: [\(webhooks.map(text).joined(separator: ", "))]
           copies:
             sql: SELECT payload, qos FROM "source/copy/+"
@@ -50,7 +67,7 @@ struct RuleBook: Equatable {
             sql: SELECT topic, int(payload) AS number FROM "\(QoS0RowAudit.topic)"
             actions: [\(qos0Actions)]
           bursts:
-            sql: SELECT topic, int(payload) AS number FROM "\(Self.burstTopic)"
+            sql: SELECT topic, int(payload) AS number, number mod \(Self.lanes) AS lane FROM "\(Self.burstTopic)"
             actions: [\(burstActions)]
         \(state.text)
         """
@@ -67,8 +84,8 @@ struct RuleBook: Equatable {
     }
 
     private var burstActions: String {
-        let slow = Webhook(receiver: Self.slowReceiver, isNamed: true)
-        let healthy = Webhook(receiver: Self.healthyReceiver, isNamed: true, isBatched: true)
+        let slow = Webhook(receiver: Self.slowReceiver, isNamed: true, sending: burstSending)
+        let healthy = Webhook(receiver: Self.healthyReceiver, isNamed: true, isBatched: true, sending: burstSending)
         let padding = " " + String(repeating: "x", count: Self.paddingBytes)
         return text(of: slow, when: "number mod 2 = 0", padding: padding, buffer: buffer(onFull: fullPolicy)) + ", "
             + text(of: healthy, when: "number mod 2 = 1", buffer: buffer())
@@ -79,7 +96,7 @@ struct RuleBook: Equatable {
     }
 
     private func text(of webhook: Webhook, when condition: String, padding: String = "", buffer: String) -> String {
-        let keys = [
+        var keys = [
             "url: '\(webhook.url)'",
             "headers: {content-type: text/plain, x-version: '\(webhook.version)'}",
             "body: '\(webhook.version) ${topic} ${number}\(padding)'",
@@ -89,6 +106,8 @@ struct RuleBook: Equatable {
             "retry: {initial: 100ms, max: 1s}",
             "circuit_breaker: {open_for: 1s}",
         ]
+        if let senders = webhook.sending.senders { keys.append("senders: \(senders)") }
+        if webhook.sending.isKeyed { keys.append("order: key, order_key: '${topic} ${lane}'") }
         let name = webhook.isNamed ? "name: hook\(webhook.receiver), " : ""
         return "{\(name)when: \(condition), webhook: {\(keys.joined(separator: ", "))}}"
     }

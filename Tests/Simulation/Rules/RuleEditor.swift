@@ -14,6 +14,7 @@ final class RuleEditor {
         var book = RuleBook()
         book.policy = world.chance(oneIn: 2) ? "always" : "auto"
         book.fullPolicy = world.limits.fullPolicy
+        book.burstSending = world.senderPlan.bursts
         book.state = StateRules(drawnIn: world)
         book.webhooks = [webhook(for: 0), webhook(for: 1)]
         commit(book)
@@ -24,7 +25,7 @@ final class RuleEditor {
     private func webhook(for receiver: Int) -> RuleBook.Webhook {
         RuleBook.Webhook(
             receiver: receiver, movesURL: world.chance(oneIn: 2), isNamed: world.chance(oneIn: 3),
-            isBatched: world.chance(oneIn: 2))
+            isBatched: world.chance(oneIn: 2), sending: world.senderPlan.drawSending())
     }
 
     private func commit(_ edited: RuleBook) {
@@ -53,6 +54,7 @@ final class RuleEditor {
         case (.change, let index?):
             book.webhooks[index].version += 1
             book.webhooks[index].isBatched = world.chance(oneIn: 2)
+            book.webhooks[index].sending = world.senderPlan.drawSending()
         case (.disable, let index?): book.webhooks[index].isEnabled.toggle()
         case (.remove, let index?): book.webhooks.remove(at: index)
         case (.regroup, _): book.state.windowVariant = (book.state.windowVariant + world.draw(1...2)) % 3
@@ -61,6 +63,8 @@ final class RuleEditor {
         default: return
         }
         if edit != .rollBack, !world.chance(oneIn: 3) { book.state.editKeyedRule(in: world) }
+        if edit != .rollBack, edit != .change { world.senderPlan.editSenders(of: &book.webhooks) }
+        if world.senderPlan.isDividing { world.trace("operator", "\(book.webhooks.map(\.sending))") }
         if book.state != self.book.state { world.trace("operator", "\(book.state)") }
         world.trace(
             "operator",

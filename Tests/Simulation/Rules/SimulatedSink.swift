@@ -38,6 +38,7 @@ final class SimulatedSink: Sink {
     func write(_ batch: SinkBatch, completion: WriteCompletion) {
         let world = node.world
         let frames = (0..<batch.count).map { batch[$0] }
+        let latency: Int64 = world.draw(5...30)
         var verdict = Verdict.delivered
         if world.scriptedRows != nil {
             world.scriptedRows? += frames.map { ($0.id.text, String(decoding: $0.body, as: UTF8.self)) }
@@ -46,9 +47,11 @@ final class SimulatedSink: Sink {
         } else if receiver == QoS0RowAudit.receiver || receiver == QoS0RowAudit.witnessReceiver {
             for frame in frames { world.rows.qos0.receive(frame, at: receiver, from: node) }
         } else {
+            let id = batch.id(of: Array(frames.indices))
+            world.rows.senders.noteRequest(frames, id: id, from: node, answeredAt: world.now + latency)
             verdict = world.rows.receive(frames, at: receiver, version: version, from: node)
         }
-        answers.append((batch.startedAt + world.draw(5...30) * 1_000_000, verdict, completion))
+        answers.append((batch.startedAt + latency * 1_000_000, verdict, completion))
     }
 
     func tick(now: Int64) -> Int64? {

@@ -9,6 +9,7 @@ struct Outcome: Equatable {
     var digest: UInt64 = 0
     var simulatedMilliseconds: Int64 = 0
     var failures: [Failure] = []
+    var reached: Set<Situation> = []
 }
 
 extension Outcome {
@@ -18,12 +19,14 @@ extension Outcome {
         do { try History(in: world).run() } catch { world.report(error.check, error.detail) }
         self.init(
             digest: world.digest, simulatedMilliseconds: world.now,
-            failures: world.violations.map { Failure(check: $0.check, detail: "after \($0.time) ms: \($0.detail)") })
+            failures: world.violations.map { Failure(check: $0.check, detail: "after \($0.time) ms: \($0.detail)") },
+            reached: world.reached)
     }
 
-    /// One line for each failure, and a last line that shows that the history ended.
+    /// One line for each failure and situation, and a last line that shows that the history ended.
     var text: String {
         failures.map { "failed \($0.check.rawValue) \($0.detail.replacing("\n", with: " "))\n" }.joined()
+            + Situation.allCases.filter(reached.contains).map { "reached \($0.rawValue)\n" }.joined()
             + "ended \(digest) \(simulatedMilliseconds)"
     }
 
@@ -32,6 +35,9 @@ extension Outcome {
         var hasEnded = false
         for line in text.split(separator: "\n") {
             let words = line.split(separator: " ", maxSplits: 2).map(String.init)
+            if words.count == 2, words[0] == "reached", let situation = Situation(rawValue: words[1]) {
+                reached.insert(situation)
+            }
             guard words.count == 3 else { continue }
             if words[0] == "failed", let check = Check(rawValue: words[1]) {
                 failures.append(Failure(check: check, detail: words[2]))

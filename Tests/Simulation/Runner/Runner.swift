@@ -2,6 +2,9 @@ import Glibc
 
 /// Runs a range of seeds in parallel processes, and compares their failures with the known ones.
 struct Runner {
+    /// So many seeds must reach each ``Situation``.
+    private static let seedsForCoverage = 100
+
     private let options: RunnerOptions
     private var known: KnownFailures
     private var running: [pid_t: SeedProcess] = [:]
@@ -14,13 +17,15 @@ struct Runner {
     private var knownCount = 0
     private var unexpectedCount = 0
     private var fixedCount = 0
+    /// By situation, the seeds that have reached it.
+    private var reached: [Situation: Int] = [:]
 
     init(_ options: RunnerOptions) throws(RunnerError) {
         self.options = options
         known = try options.knownPath.map(KnownFailures.init(path:)) ?? KnownFailures()
     }
 
-    /// - Returns: whether exactly the known failures occurred.
+    /// - Returns: whether exactly the known failures occurred, and a long range of seeds has reached each situation.
     mutating func run() throws(RunnerError) -> Bool {
         for seed in options.seeds where !isStopping {
             for _ in 0..<(options.runsTwice ? 2 : 1) {
@@ -31,7 +36,9 @@ struct Runner {
         }
         while !running.isEmpty { try awaitProcess() }
         printSummary()
-        guard options.updatesKnown, let path = options.knownPath else { return unexpectedCount + fixedCount == 0 }
+        guard options.updatesKnown, let path = options.knownPath else {
+            return checkCoverage() && unexpectedCount + fixedCount == 0
+        }
         try known.write(to: path)
         print("Updated \(path). Describe the product's fault in each line that is marked as unreviewed.")
         return true
@@ -51,6 +58,7 @@ struct Runner {
             }
             if first != outcome { outcome.failures.append(.init(check: .notRepeatable, detail: "two runs differ")) }
         }
+        for situation in outcome.reached { reached[situation, default: 0] += 1 }
         report(outcome.failures, of: process.seed)
         if options.updatesKnown { known.update(seed: process.seed, to: outcome.failures) }
     }
@@ -78,7 +86,15 @@ struct Runner {
         fflush(nil)
     }
 
+    private func checkCoverage() -> Bool {
+        guard !isStopping, options.seeds.count >= Self.seedsForCoverage else { return true }
+        let missed = Situation.allCases.filter { reached[$0] == nil }
+        for situation in missed { print("NOT REACHED: no seed has reached \(situation.rawValue)") }
+        return missed.isEmpty
+    }
+
     private func printSummary() {
+        print("Seeds with " + Situation.allCases.map { "\($0.rawValue): \(reached[$0] ?? 0)" }.joined(separator: ", "))
         let hundredths = (100 * SeedProcess.totalSeconds / Double(histories)).rounded()
         print(
             "Simulation: \(histories) histories, \(unexpectedCount) unexpected failures, \(knownCount) known, "

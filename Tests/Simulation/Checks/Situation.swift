@@ -1,0 +1,10 @@
+/// What some of many histories must reach, or their checks would pass without having tested it.
+enum Situation: String, CaseIterable {
+    /// Two cores had requests of one webhook in flight.
+    case dividedQueue = "divided-queue"
+    /// A key went from one core to another, while a third kept its keys.
+    case movedPartition = "moved-partition"
+    /// A queue was divided in a cluster that began at the feature level of 0.3.
+    case dividedAfterUpgrade = "divided-after-upgrade"
+    case pausedWebhook = "paused-webhook"
+}
