@@ -247,6 +247,28 @@ def test_a_cluster_at_the_level_of_0_2_keeps_its_backlog_and_its_pause(site, fau
         site.cores[0].ctl("sinks", "resume", sink)
 
 
+def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_receiver):
+    receiver, core = faulty_receiver(), site.cores[0]
+    with under_load(site, core, receiver) as load:
+        core.ask("sinks pause", "http:all")
+        for node in site.nodes:
+            load.wait_for_progress()
+            upgrade(node)
+            wait_until_ready(site)
+        wait_for(lambda: status(core)["feature_level"] == 8, what="the new feature level")
+        rule = webhook_rule("all", "+/+/1", receiver.url, select="topic, payload", options="      senders: 3")
+        core.write_rules("all.yaml", rule)
+        core.ask("rules reload")
+        assert core.ask("sinks show", "http:all")["cluster_queued"] > 0
+        core.ask("sinks resume", "http:all")
+        wait_for(lambda: len(core.ask("sinks show", "http:all").get("senders", [])) == 3, 120, site.logs)
+        load.wait_for_progress()
+    rows = dict.fromkeys((request.json["topic"], int(request.json["payload"][:12])) for request in receiver.accepted)
+    for topic in {topic for topic, _ in rows}:
+        numbers = [number for other, number in rows if other == topic]
+        assert numbers == sorted(numbers), topic
+
+
 @pytest.mark.parametrize("site", [{"cluster": {"feature_level": 7}}], indirect=True, ids=["level 7"])
 def test_a_core_returns_to_the_previous_release_only_when_it_is_wiped(site, faulty_receiver):
     core = site.cores[0]

@@ -125,7 +125,7 @@ def test_requests_that_the_next_leader_repeats_have_the_same_keys(cluster, clien
         return "hang"
 
     receiver = faulty_receiver(answer)
-    options = f"batch: {{max_messages: {batch}}}"
+    options = f"senders: 1, batch: {{max_messages: {batch}}}"
     nodes = cores(cluster, "a", "b", "c", rules=rule_file(rule("hook", receiver.url, options)))
     for index in range(4):
         publish(client(nodes[index % 3], f"c{index}"), range(count))
