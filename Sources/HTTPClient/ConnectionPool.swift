@@ -1,5 +1,6 @@
 import Buffers
 import CCurl
+import CLinux
 
 /// The connections to one endpoint: a libcurl multi handle, which also caches the parsed certificate authorities.
 ///
@@ -30,10 +31,9 @@ final class ConnectionPool {
         // Unretained: the pool owns the multi handle, and removes these callbacks before it frees it.
         sluice_curl_multi_set_callbacks(
             multi,
-            { _, socket, events, context, isWatched in
+            { _, socket, events, context, _ in
                 guard let context else { return 0 }
-                let pool = Unmanaged<ConnectionPool>.fromOpaque(context).takeUnretainedValue()
-                pool.watch(socket, events, isNew: isWatched == nil)
+                Unmanaged<ConnectionPool>.fromOpaque(context).takeUnretainedValue().watch(socket, events)
                 return 0
             },
             { _, milliseconds, context in
@@ -73,12 +73,11 @@ final class ConnectionPool {
         return handleEvents(0, on: CURL_SOCKET_TIMEOUT)
     }
 
-    private func watch(_ socket: Int32, _ events: Int32, isNew: Bool) {
-        guard events != CURL_POLL_REMOVE else { return loop.unwatch(socket) }
-        loop.watch(
-            socket, reads: events & CURL_POLL_IN != 0, writes: events & CURL_POLL_OUT != 0, isNew: isNew, for: id)
-        // Any pointer will do: libcurl hands it back as `isWatched`.
-        if isNew { curl_multi_assign(multi, socket, multi) }
+    private func watch(_ socket: Int32, _ events: Int32) {
+        guard events != CURL_POLL_REMOVE else { return loop.sockets.unwatch(socket) }
+        let reads = events & CURL_POLL_IN != 0 ? EPOLLIN.rawValue : 0
+        let writes = events & CURL_POLL_OUT != 0 ? EPOLLOUT.rawValue : 0
+        loop.sockets.watch(socket, events: reads | writes, for: id)
     }
 
     private func setTimer(_ milliseconds: Int) {

@@ -20,6 +20,7 @@ package final class HTTPConnector {
     /// Releases the connections, which close unless another connector uses them.
     package func close() { pool = nil }
 
+    var sockets: WatchedSockets { loop.sockets }
     var uploads: UploadMonitor { loop.uploads }
 
     func currentPool() -> ConnectionPool? {

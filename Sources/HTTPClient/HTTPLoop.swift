@@ -23,16 +23,19 @@ package final class HTTPLoop: @unchecked Sendable {
     private var lastPoolID: UInt32 = 0
     /// The pools that may have a timer running.
     private var timers: [ConnectionPool] = []
+    let sockets: WatchedSockets
     let uploads = UploadMonitor()
 
     package init() throws(HTTPSetupError) {
         epoll = epoll_create1(O_CLOEXEC)
         wakeSignal = eventfd(0, O_NONBLOCK | O_CLOEXEC)
-        guard epoll >= 0, wakeSignal >= 0 else {
+        sockets = WatchedSockets(epoll: epoll)
+        // Edge-triggered, so that it need not be read.
+        var event = epoll_event(events: EPOLLIN.rawValue | EPOLLET.rawValue, data: epoll_data_t(u64: 0))
+        guard epoll >= 0, wakeSignal >= 0, epoll_ctl(epoll, EPOLL_CTL_ADD, wakeSignal, &event) == 0 else {
             throw HTTPSetupError("cannot create an HTTP event loop: \(String(cString: strerror(errno)))")
         }
         guard Curl.isReady else { throw HTTPSetupError("cannot initialise libcurl") }
-        watch(wakeSignal, reads: true, writes: false, isNew: true, for: 0)
     }
 
     deinit {
@@ -60,22 +63,19 @@ package final class HTTPLoop: @unchecked Sendable {
 
     private func handle(_ event: epoll_event) {
         let id = UInt32(truncatingIfNeeded: event.data.u64 >> 32)
-        guard id != 0 else {
-            var count: eventfd_t = 0
-            eventfd_read(wakeSignal, &count)
-            return
-        }
+        let socket = Int32(truncatingIfNeeded: event.data.u64)
+        guard id != 0, sockets.acceptEvent(on: socket) else { return }
         var mask: Int32 = 0
         // A read reports the error, after any response that arrived before it.
         if event.events & (EPOLLIN.rawValue | EPOLLHUP.rawValue | EPOLLERR.rawValue) != 0 { mask |= CURL_CSELECT_IN }
         if event.events & EPOLLOUT.rawValue != 0 { mask |= CURL_CSELECT_OUT }
-        pools[id]?.pool?.handleEvents(mask, on: Int32(truncatingIfNeeded: event.data.u64))
+        pools[id]?.pool?.handleEvents(mask, on: socket)
     }
 
     /// - Returns: whether a transfer finished.
     private func fireTimers() -> Bool {
         let now = MonotonicClock.nanoseconds
-        var hasFinished = uploads.check(now)
+        var hasFinished = uploads.check(now, sockets)
         // By index: a completion may append to the list.
         for index in timers.indices where timers[index].deadline ?? .max <= now {
             let pool = timers[index]
@@ -114,21 +114,5 @@ package final class HTTPLoop: @unchecked Sendable {
         guard !pool.isScheduled else { return }
         pool.isScheduled = true
         timers.append(pool)
-    }
-
-    /// If the kernel refuses the socket, its transfer ends by its timeout.
-    func watch(_ socket: Int32, reads: Bool, writes: Bool, isNew: Bool, for pool: UInt32) {
-        var event = epoll_event()
-        event.events = (reads ? EPOLLIN.rawValue : 0) | (writes ? EPOLLOUT.rawValue : 0)
-        event.data.u64 = UInt64(pool) << 32 | UInt64(UInt32(bitPattern: socket))
-        uploads.note(socket, usedBy: pool)
-        // libcurl may close a socket and open another with the same number without reporting it.
-        let (first, second) = isNew ? (EPOLL_CTL_ADD, EPOLL_CTL_MOD) : (EPOLL_CTL_MOD, EPOLL_CTL_ADD)
-        if epoll_ctl(epoll, first, socket, &event) != 0 { epoll_ctl(epoll, second, socket, &event) }
-    }
-
-    func unwatch(_ socket: Int32) {
-        uploads.note(socket, usedBy: 0)
-        epoll_ctl(epoll, EPOLL_CTL_DEL, socket, nil)
     }
 }

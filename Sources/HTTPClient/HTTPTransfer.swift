@@ -244,6 +244,7 @@ package final class HTTPTransfer {
         }
         if options.connectsOnly { sluice_curl_set_long(easy, CURLOPT_CONNECT_ONLY, 1) }
         connector.endpoint.configure(easy)
+        reportNewSockets()
         sluice_curl_set_pointer(easy, CURLOPT_WRITEDATA, context)
         sluice_curl_set_write(easy, CURLOPT_WRITEFUNCTION) { data, _, count, context in
             guard let context else { return 0 }
@@ -256,6 +257,21 @@ package final class HTTPTransfer {
             guard let context, let address else { return -1 }
             return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().openSocket(address)
         }
+    }
+
+    /// A connection has a socket, and so has the lookup of a name.
+    private func reportNewSockets() {
+        // Unretained: the connector holds the loop, which owns them.
+        sluice_curl_set_socket_observers(
+            easy,
+            { context, _, _ in
+                if let context { Unmanaged<WatchedSockets>.fromOpaque(context).takeUnretainedValue().noteNewSocket() }
+                return CURL_SOCKOPT_OK
+            },
+            { _, _, context in
+                if let context { Unmanaged<WatchedSockets>.fromOpaque(context).takeUnretainedValue().noteNewSocket() }
+                return 0
+            }, Unmanaged.passUnretained(connector.sockets).toOpaque())
     }
 
     /// - Returns: the bytes taken; fewer than were given end the transfer.

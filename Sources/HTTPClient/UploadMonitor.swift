@@ -27,11 +27,9 @@ final class UploadMonitor {
     static let minBodyBytes = 8 << 10
     private static let maxInterval: Int64 = 1_000_000_000
 
-    /// When ``check(_:)`` is due, in monotonic nanoseconds.
+    /// When ``check(_:_:)`` is due, in monotonic nanoseconds.
     private(set) var deadline = Int64.max
     private var uploads: [ObjectIdentifier: Upload] = [:]
-    /// By descriptor, the pool whose request uses a socket; 0 for none.
-    private var socketPools: [UInt32] = []
 
     func add(_ transfer: HTTPTransfer, bodyBytes: Int, timeout: Int64) {
         let now = MonotonicClock.nanoseconds
@@ -54,16 +52,9 @@ final class UploadMonitor {
             bodyBytes: upload.bodyBytes, after: MonotonicClock.nanoseconds - upload.startedAt)
     }
 
-    /// - Parameter pool: 0 when libcurl no longer uses the socket.
-    func note(_ socket: Int32, usedBy pool: UInt32) {
-        guard socket >= 0 else { return }
-        while socketPools.count <= socket { socketPools.append(0) }
-        socketPools[Int(socket)] = pool
-    }
-
     /// Samples the requests that are due, and ends those whose time is up.
     /// - Returns: whether a transfer finished.
-    func check(_ now: Int64) -> Bool {
+    func check(_ now: Int64, _ watched: WatchedSockets) -> Bool {
         guard deadline <= now else { return false }
         deadline = .max
         var sockets: [SocketKey: Int32]?
@@ -71,7 +62,7 @@ final class UploadMonitor {
         for (key, var upload) in uploads {
             let transfer = upload.transfer.takeUnretainedValue()
             if upload.nextSample <= now {
-                sockets = sockets ?? socketsByPort()
+                sockets = sockets ?? Self.socketsByPort(watched)
                 let queued = transfer.socketKey.flatMap { sockets?[$0] }.map(Self.queuedBytes) ?? 0
                 if upload.progress.hasMoved(written: transfer.writtenBytes, queued: queued) {
                     upload.deadline = now + upload.timeout
@@ -107,17 +98,17 @@ final class UploadMonitor {
         let localPort: Int
     }
 
-    private func socketsByPort() -> [SocketKey: Int32] {
+    private static func socketsByPort(_ watched: WatchedSockets) -> [SocketKey: Int32] {
         var sockets: [SocketKey: Int32] = [:]
-        for (socket, pool) in socketPools.enumerated() where pool != 0 {
+        for (socket, pool) in watched.all {
             // The port has the same place in an IPv4 address.
             var address = sockaddr_in6()
             var length = socklen_t(MemoryLayout<sockaddr_in6>.size)
             let status = withUnsafeMutablePointer(to: &address) {
-                $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(Int32(socket), $0, &length) }
+                $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(socket, $0, &length) }
             }
             guard status == 0 else { continue }
-            sockets[SocketKey(pool: pool, localPort: Int(UInt16(bigEndian: address.sin6_port)))] = Int32(socket)
+            sockets[SocketKey(pool: pool, localPort: Int(UInt16(bigEndian: address.sin6_port)))] = socket
         }
         return sockets
     }

@@ -26,6 +26,13 @@ static inline CURLMcode sluice_curl_multi_set_long(CURLM *h, CURLMoption o, long
 static inline CURLcode sluice_curl_set_open_socket(CURL *h, curl_opensocket_callback v) {
     return curl_easy_setopt(h, CURLOPT_OPENSOCKETFUNCTION, v);
 }
+static inline CURLcode sluice_curl_set_socket_observers(
+    CURL *h, curl_sockopt_callback connection, curl_resolver_start_callback lookup, void *context) {
+    curl_easy_setopt(h, CURLOPT_SOCKOPTFUNCTION, connection);
+    curl_easy_setopt(h, CURLOPT_SOCKOPTDATA, context);
+    curl_easy_setopt(h, CURLOPT_RESOLVER_START_FUNCTION, lookup);
+    return curl_easy_setopt(h, CURLOPT_RESOLVER_START_DATA, context);
+}
 static inline CURLMcode sluice_curl_multi_set_callbacks(
     CURLM *h, curl_socket_callback socket, curl_multi_timer_callback timer, void *context) {
     curl_multi_setopt(h, CURLMOPT_SOCKETFUNCTION, socket);

@@ -5,6 +5,7 @@ import json
 import socketserver
 import ssl
 import threading
+import time
 
 from support.api import serve
 from support.broker import free_port
@@ -197,6 +198,20 @@ def test_a_run_of_refusals_raises_an_alarm_until_a_success(sluice, client, fault
     assert "HTTP status 400" in message and "dlq replay" in message
     publish(publisher, "r", [0])
     wait_for(lambda: "rows_refused:http:r~1" not in alarms(node))
+
+
+def test_a_response_is_read_on_a_connection_that_reuses_a_closed_ones_descriptor(sluice, client, faulty_receiver):
+    def answer(_, number):
+        # Late enough that the sink has to wait for its socket.
+        time.sleep(0.002)
+        return 200, {"Connection": "close"} if number % 3 else {}
+
+    receiver = faulty_receiver(answer)
+    node = sluice(rules=rules({"r": {"url": receiver.url, "order": "total"}}))
+    publish(client(node), "r", range(30))
+    wait_for_ends(node, "r", 30, 0)
+    assert [request.json["n"] for request in receiver.seen] == list(range(30))
+    assert len(receiver.protocols) == 20
 
 
 def test_a_tokens_lifetime_is_read_in_every_form(sluice, client, faulty_receiver):
