@@ -237,6 +237,29 @@ import Testing
         #expect(try store.text(of: queue) == (0..<100).map { "\($0)" })
     }
 
+    @Test func `a deferred commit is written although no other commit follows it`() throws {
+        let directory = TemporaryDirectory()
+        let (store, _) = try DurableStore.open(options(directory))
+        defer { store.close() }
+        let batch = store.makeBatch()
+        let queue = try batch.makeQueue(store, name: "q")
+        for round in 0..<5 {
+            var sequence: UInt64 = 0
+            for index in 0..<200 {
+                try batch.append("\(round) \(index)", to: queue)
+                try store.commit(batch, writingNow: true)
+                let position = try #require(store.firstPosition(of: queue))
+                batch.remove(position..<position + 1, from: queue)
+                sequence = try store.commitDeferred(batch)
+                // Lets the writer thread go back to sleep, as it does between real messages.
+                usleep(50)
+            }
+            // Not `waitForWriter`, which wakes the writer thread.
+            for _ in 0..<30_000 where store.log.written < sequence { usleep(1000) }
+            #expect(store.log.written >= sequence)
+        }
+    }
+
     @Test func `several producers keep their order, each message once`() throws {
         let directory = TemporaryDirectory()
         do {

@@ -51,7 +51,9 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
             lock.withLock { () -> UInt64? in
                 guard let batch else { return nil }
                 do throws(StorageError) {
-                    let hasPut = try apply(commands.commands.bytes, to: batch, in: store)
+                    let (hasPut, hasAppend) = try apply(commands.commands.bytes, to: batch, in: store)
+                    // If a crash loses a removal, its rows are only delivered again.
+                    guard hasPut || hasAppend else { return try store.commitDeferred(batch) }
                     // A saved batch is to be on disk before its request leaves.
                     return try store.commit(batch, writingNow: hasPut)
                 } catch {
@@ -64,10 +66,13 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
         return sequence ?? nil
     }
 
-    /// - Returns: whether one of them sets a key.
-    private func apply(_ commands: Bytes, to batch: StoreBatch, in store: DurableStore) throws(StorageError) -> Bool {
+    /// - Returns: whether one of them sets a key, and whether one adds an entry.
+    private func apply(_ commands: Bytes, to batch: StoreBatch, in store: DurableStore) throws(StorageError) -> (
+        hasPut: Bool, hasAppend: Bool
+    ) {
         var input = StoredReader(commands)
         var hasPut = false
+        var hasAppend = false
         while !input.isAtEnd, input.byte() == RowCommand.kind, let command = RowCommand(&input) {
             switch command {
             case .append(let name, let note, let body):
@@ -77,6 +82,7 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
                 try batch.beginMessage(isLetIn: isAccepted) { $0.append(body) }
                 batch.addTarget(queue, note: note)
                 batch.endMessage()
+                hasAppend = true
             case .remove(let id, let positions): if let queue = store.queue(id) { batch.remove(positions, from: queue) }
             case .dropIfUnchanged(let id, let end):
                 if let queue = store.queue(id), store.ends(of: [id])[id] == end { batch.drop(queue) }
@@ -87,7 +93,7 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
             case .setMetadata, .drop, .ifUnchanged, .take: assertionFailure("Only the shared log gets these.")
             }
         }
-        return hasPut
+        return (hasPut, hasAppend)
     }
 
     private func queue(named name: Bytes, in store: DurableStore, isAccepted: Bool) throws(StorageError) -> StoredQueue

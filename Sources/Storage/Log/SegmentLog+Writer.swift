@@ -55,7 +55,9 @@ extension SegmentLog {
                         continue
                     }
                 }
-                monitor.wait()
+                deferral.beginWait()
+                if deferral.isPolling { monitor.wait(milliseconds: WriteDeferral.interval) } else { monitor.wait() }
+                deferral.endWait()
             }
             takeRole()
             return true
@@ -107,6 +109,7 @@ extension SegmentLog {
                 if !isWriting { monitor.wakeAll() }
                 return false
             }
+            deferral.noteProducerWrite(now: MonotonicClock.milliseconds)
             takeRole()
             return true
         }

@@ -36,6 +36,7 @@ package final class SegmentLog: @unchecked Sendable {
     var blocked = 0
     /// Somebody waits for ``synced`` to reach this.
     var syncTarget: UInt64 = 0
+    var deferral = WriteDeferral()
 
     // Whoever has the writer's role.
     var work: [PendingWrite] = []
@@ -177,6 +178,14 @@ package final class SegmentLog: @unchecked Sendable {
     /// Wakes the writer thread for what was appended; once for several batches is enough.
     package func wakeWriter() {
         monitor.withLock { if !isWriting { monitor.wakeAll() } }
+    }
+
+    /// The same for records that nobody waits for. They may be written a few milliseconds later; see ``WriteDeferral``.
+    func wakeWriterUnlessDeferred() {
+        let now = MonotonicClock.milliseconds
+        monitor.withLock {
+            if !isWriting, !deferral.defers(pendingBatches: pending.count, now: now) { monitor.wakeAll() }
+        }
     }
 
     private func place(_ buffer: OutputBuffer, records: Int) -> Placement {

@@ -118,6 +118,15 @@ package final class DurableStore: @unchecked Sendable {
         return sequence
     }
 
+    /// As ``commit(_:writingNow:)``, for a batch that may be written a few milliseconds later, with another thread's.
+    package func commitDeferred(_ batch: StoreBatch) throws(StorageError) -> UInt64 {
+        guard !batch.isEmpty else { return 0 }
+        defer { batch.clear() }
+        let sequence = try lock.withLock { () throws(StorageError) in try commitLocked(batch) }
+        log.wakeWriterUnlessDeferred()
+        return sequence
+    }
+
     /// Under the lock, so that the log's order is the index's.
     func commitLocked(_ batch: StoreBatch) throws(StorageError) -> UInt64 {
         batch.endRemovals()
