@@ -244,8 +244,9 @@ check-counts: build $(VENV)/ready load-tools ## compare instructions, allocation
 	$(PYTHON) Benchmarks/counts.py $(BENCH_ARGS)
 
 .PHONY: bench-webhooks
-bench-webhooks: build $(VENV)/ready load-tools ## measure a webhook with default settings, beside a bare libcurl loop
-	$(PYTHON) Benchmarks/webhooks.py
+bench-webhooks: build $(VENV)/ready load-tools ## measure a webhook with default settings, beside a bare libcurl loop (BENCH_ARGS=--https)
+	@scripts/setup.sh bench-webhooks
+	$(PYTHON) Benchmarks/webhooks.py $(BENCH_ARGS)
 
 .PHONY: bench-state
 bench-state: build $(VENV)/ready load-tools ## measure a tumbling average of 100,000 keys, beside a batched webhook

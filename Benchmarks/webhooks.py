@@ -1,8 +1,10 @@
 """Measures a webhook with default settings: its rate, also beside failures, and its CPU time.
 
 make bench-webhooks
+make bench-webhooks BENCH_ARGS=--https
 """
 
+import argparse
 import contextlib
 import json
 import os
@@ -10,6 +12,7 @@ import socket
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -19,6 +22,8 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "Tests/Integration"))
 from support.broker import Sluice, free_port  # noqa: E402
+from support.certificates import Authority  # noqa: E402
+from support.nginx import HTTP_PATHS, Nginx  # noqa: E402
 from support.waiting import wait_for  # noqa: E402
 
 TOOLS = ROOT / ".build-bench/webhooks"
@@ -81,27 +86,76 @@ def beside_failures(faults: str = "", dead_megabytes: int = 0) -> tuple[float, i
             return ROWS * 0.8 / (time.monotonic() - began), megabytes
 
 
-def forward(webhooks: int, delay_ms: int = 0) -> Result:
+def run_rules(action: object, sink_url: str, webhooks: int = 1, rows: int = ROWS) -> Result:
     """200 clients publish with QoS 1. The first webhook gets all rows, and the others none."""
+    select = "SELECT payload.pub AS pub, payload.seq AS seq, clientid"
+    rules = {f"r{n}": {"sql": f'{select} FROM "w{n}/#"', "actions": [{"webhook": action}]} for n in range(webhooks)}
+    files = {"bench.yaml": json.dumps({"version": 1, "rules": rules}, indent=1)}
+    with contextlib.closing(Sluice({"log": {"level": "notice"}}, files)) as broker:
+        broker.start()
+        began, cpu = time.monotonic(), cpu_seconds(broker.pid)
+        publish(broker, "w0/%i", rows)
+        if webhooks:
+            wait_for(lambda: delivered(sink_url) >= rows, 300, "all rows")
+        return Result(rows / (time.monotonic() - began), (cpu_seconds(broker.pid) - cpu) / rows * 1e6)
+
+
+def forward(webhooks: int, delay_ms: int = 0, rows: int = ROWS) -> Result:
     with receiver(delay_ms) as url:
-        select = "SELECT payload.pub AS pub, payload.seq AS seq, clientid"
-        rules = {f"r{n}": {"sql": f'{select} FROM "w{n}/#"', "actions": [{"webhook": url}]} for n in range(webhooks)}
-        files = {"bench.yaml": json.dumps({"version": 1, "rules": rules}, indent=1)}
-        with contextlib.closing(Sluice({"log": {"level": "notice"}}, files)) as broker:
-            broker.start()
-            began, cpu = time.monotonic(), cpu_seconds(broker.pid)
-            publish(broker, "w0/%i")
-            if webhooks:
-                wait_for(lambda: delivered(url) >= ROWS, 300, "all rows")
-            return Result(ROWS / (time.monotonic() - began), (cpu_seconds(broker.pid) - cpu) / ROWS * 1e6)
+        return run_rules(url, url, webhooks, rows)
+
+
+def run_curl_loop(url: str, rows: int, *tls: str) -> float:
+    return float(subprocess.check_output([str(TOOLS / "curl_loop"), url, str(rows), "16", *tls], timeout=300))
 
 
 def bare_libcurl() -> float:
     with receiver() as url:
-        return float(subprocess.check_output([str(TOOLS / "curl_loop"), url, str(ROWS), "16"], timeout=300))
+        return run_curl_loop(url, ROWS)
 
 
-def main() -> None:
+@contextlib.contextmanager
+def tls_proxy(sink_url: str, certificates: Path) -> Iterator[str]:
+    """nginx ends TLS for the receiver, and offers both versions of HTTP."""
+    configuration = f"""http {{ {HTTP_PATHS}
+        upstream sink {{ server {sink_url.split("/")[2]}; keepalive 128; keepalive_requests 1000000; }}
+        server {{
+            listen 127.0.0.1:{{port}} ssl http2;
+            ssl_protocols TLSv1.3;
+            ssl_certificate {certificates}/server.pem;
+            ssl_certificate_key {certificates}/server.key;
+            location / {{ proxy_pass http://sink; proxy_http_version 1.1; proxy_set_header Connection ""; }}
+        }}
+    }}"""
+    with contextlib.closing(Nginx(configuration)) as nginx:
+        yield f"https://127.0.0.1:{nginx.port}/"
+
+
+def over_https(version: str, certificates: Path, rows: int) -> tuple[float, float]:
+    """The CPU time per POST of bare libcurl, and of a webhook above no rule."""
+    authority = str(certificates / "ca.pem")
+    with receiver() as sink_url, tls_proxy(sink_url, certificates) as url:
+        bare = run_curl_loop(url, rows, authority, version)
+    with receiver() as sink_url, tls_proxy(sink_url, certificates) as url:
+        action = {"url": url, "http_version": version, "ssl": {"cacertfile": authority}}
+        cost = run_rules(action, sink_url, rows=rows).microseconds_per_row
+    return bare, cost - forward(0, rows=rows).microseconds_per_row
+
+
+def measure_https(rows: int, runs: int) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        Authority(Path(folder)).issue("server")
+        for version in ("1.1", "2"):
+            results = [over_https(version, Path(folder), rows) for _ in range(runs)]
+            bare, cost = map(statistics.median, zip(*results, strict=True))
+            print(
+                f"HTTPS, HTTP/{version}: CPU per POST above no rule: {cost:.1f} µs; "
+                f"bare libcurl: {bare:.1f} µs; ratio {cost / bare:.2f}",
+                flush=True,
+            )
+
+
+def measure_http() -> None:
     rate = statistics.median(forward(1, delay_ms=20).rows_per_second for _ in range(RUNS))
     print(f"20 ms receiver: {rate:,.0f} rows/s", flush=True)
     runs = [[bare_libcurl(), *(forward(count).microseconds_per_row for count in (0, 1, 1000))] for _ in range(RUNS)]
@@ -114,6 +168,19 @@ def main() -> None:
     for backlog in (100, 500):
         rate, megabytes = beside_failures(dead_megabytes=backlog)
         print(f"beside a dead tenant with {backlog} MB: {rate / healthy:.2f} of the rate, {megabytes} MB resident")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--https", action="store_true", help="measure HTTP/1.1 and HTTP/2 over TLS instead")
+    parser.add_argument("--quick", action="store_true", help="with --https: one run of a fifth of the rows")
+    arguments = parser.parse_args()
+    if not arguments.https:
+        measure_http()
+    elif arguments.quick:
+        measure_https(ROWS // 5, 1)
+    else:
+        measure_https(ROWS, RUNS)
 
 
 if __name__ == "__main__":

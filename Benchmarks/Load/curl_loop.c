@@ -1,5 +1,5 @@
 // The least that libcurl needs for a POST: a multi loop over epoll that does nothing else.
-//   curl_loop URL COUNT CONCURRENCY    prints its CPU time per request, in microseconds
+//   curl_loop URL COUNT CONCURRENCY [CA_FILE 1.1|2]    prints its CPU time per request, in microseconds
 #include <curl/curl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,7 +28,8 @@ static size_t discard(char *data, size_t size, size_t count, void *context) {
 }
 
 int main(int argc, char **argv) {
-    if (argc != 4) return fputs("usage: curl_loop URL COUNT CONCURRENCY\n", stderr), 2;
+    if (argc != 4 && argc != 6) return fputs("usage: curl_loop URL COUNT CONCURRENCY [CA_FILE 1.1|2]\n", stderr), 2;
+    long is_http2 = argc == 6 && argv[5][0] == '2';
     long count = atol(argv[2]), started = 0, done = 0;
     epoll = epoll_create1(0);
     CURLM *multi = curl_multi_init();
@@ -45,6 +46,12 @@ int main(int argc, char **argv) {
         curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers);
         curl_easy_setopt(easy, CURLOPT_POSTFIELDS, "{\"pub\":1,\"seq\":12345,\"clientid\":\"load-publisher-1\"}");
         curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, discard);
+        if (argc == 6) {
+            curl_easy_setopt(easy, CURLOPT_CAINFO, argv[4]);
+            curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
+            curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)(is_http2 ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
+            curl_easy_setopt(easy, CURLOPT_PIPEWAIT, is_http2);
+        }
         curl_multi_add_handle(multi, easy);
     }
     clock_t began = clock();
