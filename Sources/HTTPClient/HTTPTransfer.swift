@@ -55,6 +55,7 @@ package final class HTTPTransfer {
     /// Set while a request runs.
     private var pool: ConnectionPool?
     private var wasAddressRefused = false
+    private var wasRestarted = false
     /// Whether the loop's ``UploadMonitor`` times the running request.
     private var isMonitored = false
     /// The file that is being sent.
@@ -128,6 +129,7 @@ package final class HTTPTransfer {
         received.removeAll()
         errorText.pointee = 0
         wasAddressRefused = false
+        wasRestarted = false
         url.append(UInt8(0))
         sluice_curl_set_string(easy, CURLOPT_URL, url.bytes.baseAddress?.assumingMemoryBound(to: CChar.self))
         url.truncate(to: url.count - 1)
@@ -168,7 +170,20 @@ package final class HTTPTransfer {
     /// Ends the running request as libcurl's own timeout does.
     func timeOut() { finish(CURLE_OPERATION_TIMEDOUT) }
 
+    /// libcurl repeats a request whose reused connection turns out to be closed, up to five times. Some versions count those
+    /// times over the life of the handle, and so fail every sixth such request without repeating it.
+    /// - Returns: whether the request runs again.
+    private func restartIfOutOfRepeats(_ code: CURLcode) -> Bool {
+        guard code == CURLE_SEND_ERROR, !wasRestarted, let pool, String(cString: errorText).hasPrefix("Connection died")
+        else { return false }
+        wasRestarted = true
+        upload.offset = 0
+        pool.remove(easy)
+        return pool.add(easy)
+    }
+
     func finish(_ code: CURLcode) {
+        if restartIfOutOfRepeats(code) { return }
         if exchange(&isMonitored, with: false) { connector.uploads.remove(self, isAnswered: code == CURLE_OK) }
         // libcurl would keep using a multiplexed connection that has gone silent.
         if code == CURLE_OPERATION_TIMEDOUT, connector.endpoint.mayMultiplex { pool?.isRetired = true }
