@@ -234,6 +234,10 @@ bench-jobs: build $(VENV)/ready load-tools ## measure sessions and webhooks on o
 	@scripts/setup.sh bench-jobs
 	$(PYTHON) Benchmarks/jobs.py $(BENCH_ARGS)
 
+.PHONY: bench-scale
+bench-scale: build $(VENV)/ready load-tools ## measure each node's CPU time per row of one webhook, on 1, 3, 5 and 23 nodes
+	$(PYTHON) Benchmarks/scale.py $(BENCH_ARGS)
+
 .PHONY: bench-sizing
 bench-sizing: build $(VENV)/ready load-tools ## measure three cores with up to 100,000 persistent sessions
 	$(PYTHON) Benchmarks/sizing.py

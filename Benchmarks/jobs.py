@@ -12,13 +12,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 import jetstream
 from webhooks import TOOLS, cpu_seconds, delivered, receiver
 
 from support.broker import Sluice
-from support.cluster import cores, starter
+from support.cluster import starter, wait_for_nodes
 from support.mqtt import Client
 from support.waiting import wait_for
 
@@ -60,15 +61,28 @@ def webhook_rules(url: str, batch: int) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def sluice(count: int, rules: dict[str, str] | None = None, **options: Any) -> Iterator[list[Sluice]]:
-    """A lone node, or a cluster of so many cores."""
+def sluice(
+    count: int, rules: dict[str, str] | None = None, replicants: int = 0, **options: Any
+) -> Iterator[list[Sluice]]:
+    """A lone node, or a cluster of so many cores, which the replicants follow."""
     with contextlib.ExitStack() as stack:
 
         def start(config: dict[str, Any], env: dict[str, str] | None = None) -> Any:
             node = Sluice(config | {"log": {"level": "notice"}}, rules, env=env, **options)
             return stack.enter_context(contextlib.closing(node)).start(deadline=120)
 
-        yield [start({})] if count == 1 else cores(starter(start), *"abc"[:count])
+        if count + replicants == 1:
+            yield [start({})]
+            return
+        member = starter(start)
+        nodes = [member(f"core{n}") for n in range(count)]
+        # A replicant waits some seconds for a cluster before it starts without one.
+        with ThreadPoolExecutor(max(1, replicants)) as pool:
+            nodes += pool.map(lambda n: member(f"replicant{n}", role="replicant"), range(replicants))
+        for node in nodes[1:]:
+            node.ask("cluster join", nodes[0].mesh, timeout=60)
+        wait_for_nodes(nodes, count)
+        yield nodes
 
 
 def subscribe_offline(node: Node) -> None:
