@@ -1,10 +1,10 @@
 """Compares the instructions, allocations and system calls per message with those recorded in counts.json.
 
-make check-counts [BENCH_ARGS=--record]
+make check-counts [BENCH_ARGS="--record --only webhook"]
 
-One client publishes with QoS 1 and waits for each PUBACK, so the counts hardly depend on the machine's speed. A short
-run is subtracted from a long one, which removes the start and the end. Instructions are those of user space, counted by
-Valgrind; record them again when the toolchain changes.
+One client publishes with QoS 1 and waits for each PUBACK, or for those of a batch, so the counts hardly depend on the
+machine's speed. A short run is subtracted from a long one, which removes the start and the end. Instructions are those
+of user space, counted by Valgrind; record them again when the toolchain changes.
 
 Exit code: 1 if a count has risen by more than the tolerance.
 """
@@ -27,7 +27,6 @@ RECORDED = ROOT / "Benchmarks/counts.json"
 SHORT_RUN = 500
 # A count may exceed the recorded one by this share, and by half an event per message.
 TOLERANCE = 0.2
-LOCK_STEP = "--qos 1 --json-payload --inflight 1 --burst 1"
 
 
 class Row(NamedTuple):
@@ -37,6 +36,8 @@ class Row(NamedTuple):
     messages: int = 4000
     has_session: bool = False
     has_webhook: bool = False
+    # Messages per write of the client, and rows per request of the webhook.
+    batch: int = 1
 
 
 ROWS = {
@@ -44,6 +45,8 @@ ROWS = {
     "session": Row(1, "drain --pubs 1 --topic w/%i", has_session=True),
     "webhook": Row(1, "drain --pubs 1 --topic w/%i", has_webhook=True),
     "session on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_session=True),
+    "webhook on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_webhook=True),
+    "batched webhook on three cores": Row(3, "drain --pubs 1 --topic w/%i", 100_000, has_webhook=True, batch=100),
 }
 
 
@@ -51,10 +54,11 @@ def run(row: Row, messages: int, wrapper: list[str]) -> None:
     # With several shards, the counts depend on where the clients land.
     wrapper = ["env", "SLUICE_NODE__SHARDS=1", *wrapper]
     with receiver() as url:
-        with sluice(row.nodes, webhook_rules(url, 1) if row.has_webhook else None, wrapper=wrapper) as nodes:
+        with sluice(row.nodes, webhook_rules(url, row.batch) if row.has_webhook else None, wrapper=wrapper) as nodes:
             if row.has_session:
                 subscribe_offline(nodes[0])
-            mqttload(nodes[-1], f"{row.load} {LOCK_STEP} --count {messages}")
+            lock_step = f"--qos 1 --json-payload --inflight {row.batch} --burst {row.batch}"
+            mqttload(nodes[-1], f"{row.load} {lock_step} --count {messages}")
             if row.has_webhook:
                 wait_for(lambda: delivered(url) >= messages, 120, "all rows")
             for node in reversed(nodes):
@@ -106,20 +110,26 @@ def per_message(row: Row, counter: str) -> float:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--record", action="store_true", help="write the counts to counts.json")
-    is_recording = parser.parse_args().record
+    parser.add_argument("--only", default="", metavar="TEXT", help="count the loads whose names contain this")
+    options = parser.parse_args()
+    names = [name for name in ROWS if options.only in name]
+    recorded = json.loads(RECORDED.read_text())
+    if options.record:
+        recorded |= {name: {} for name in names}
+    elif missing := [name for name in names if name not in recorded]:
+        parser.error(f"counts.json lacks {', '.join(missing)}; use --record")
     for name in ("malloc_count", "writable_mask"):
         source = ROOT / f"Benchmarks/{name}.c"
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", TOOLS / f"{name}.so", source], check=True)
-    recorded = {name: {} for name in ROWS} if is_recording else json.loads(RECORDED.read_text())
     has_risen = False
-    for name, row in ROWS.items():
+    for name in names:
         for counter in COUNTERS:
-            count = per_message(row, counter)
+            count = per_message(ROWS[name], counter)
             known = recorded[name].setdefault(counter, count)
             is_high = count > known * (1 + TOLERANCE) + 0.5
             has_risen = has_risen or is_high
             print(f"{name}, {counter}: {count:,}; recorded {known:,}{'; TOO HIGH' if is_high else ''}", flush=True)
-    if is_recording:
+    if options.record:
         RECORDED.write_text(json.dumps(recorded, indent=2) + "\n")
     return int(has_risen)
 
