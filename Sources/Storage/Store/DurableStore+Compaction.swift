@@ -77,6 +77,9 @@ extension DurableStore {
             batch = store.makeBatch()
         }
 
+        /// The rest need not be read. That is common under load, where the last rows are delivered during the scan.
+        private var canBeDeleted: Bool { isOldest && store.lock.withLock { segment.live == 0 } }
+
         /// - Returns: whether nothing in the segment is needed any more.
         func run() throws(StorageError) -> Bool {
             let outcome = try SegmentScanner.scan(
@@ -86,11 +89,12 @@ extension DurableStore {
                     Piece(
                         type: record.type, location: record.location, start: chunk.count, count: record.payload.count))
                 chunk.append(record.payload)
-                return chunk.count < DurableStore.chunkBytes || moveChunk()
+                return chunk.count < DurableStore.chunkBytes || moveChunk() && !canBeDeleted
             }
             if let failure { throw failure }
             // The first record's sequence is not 1, which is no gap.
             let damage = outcome.findings.filter { $0.kind == .damaged }
+            if damage.isEmpty, canBeDeleted { return true }
             guard damage.isEmpty, outcome.isSealed else {
                 for finding in damage { store.report(finding) }
                 // Also one that ends too soon: it would be chosen again and again.
