@@ -54,3 +54,14 @@ struct Envelope: Sendable {
     var name: String
     var message: RaftMessage
 }
+
+extension RaftMessage {
+    /// For two messages of one member. A leader never replaces its entries, so their indexes identify them within a term.
+    func isSameAppend(as other: RaftMessage) -> Bool {
+        guard term == other.term, case .append(let first) = body, case .append(let second) = other.body else {
+            return false
+        }
+        return first.previousIndex == second.previousIndex && first.previousTerm == second.previousTerm
+            && first.commitIndex == second.commitIndex && first.entries.count == second.entries.count
+    }
+}
