@@ -182,6 +182,7 @@ import Testing
         sink.open()
         try sink.send(0..<6000) { "c\($0 % 3)" }
         await eventually(60, "the other keys: \(sink.rig.counters)") { sink.rig.counters.success == 4000 }
+        await eventually(60, "a log of only the stuck rows") { sink.storedRows == 2000 }
         sink.gate.stuckRemainder.store(-1, ordering: .relaxed)
         await sink.rig.settle()
         for key in 0..<3 { #expect(sink.seen.filter { $0 % 3 == key } == Array(stride(from: key, to: 6000, by: 3))) }

@@ -78,7 +78,8 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
         var room: Int?
         var everyWriteIsShort = false
         var reads = 0
-        var firstFailingRead = Int.max
+        var failingReads = 0..<0
+        var largestTransfer = 0
         var log: [String] = []
     }
 
@@ -116,7 +117,10 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
         }
     }
     var reads: Int { state.withLock { $0.reads } }
-    func failReads(from call: Int) { state.withLock { $0.firstFailingRead = call } }
+    func failReads(from call: Int) { state.withLock { $0.failingReads = call..<Int.max } }
+    func failRead(_ call: Int) { state.withLock { $0.failingReads = call..<call + 1 } }
+    /// The most bytes that one read or write has asked for since the last call.
+    func takeLargestTransfer() -> Int { state.withLock { exchange(&$0.largestTransfer, with: 0) } }
     func kill() { state.withLock { $0.isDead = true } }
 
     private enum Step { case go, half, dead, error(Int32) }
@@ -159,10 +163,10 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
 
     func write(_ descriptor: Int32, _ vectors: UnsafePointer<iovec>, count: Int, at offset: Int) -> Int {
         onWrite()
+        let wanted = (0..<count).reduce(0) { $0 + vectors[$1].iov_len }
+        state.withLock { $0.largestTransfer = max($0.largestTransfer, wanted) }
         switch step("write") {
         case .go:
-            var wanted = 0
-            for index in 0..<count { wanted += vectors[index].iov_len }
             let room = state.withLock { $0.room }
             guard let room else { return system.write(descriptor, vectors, count: count, at: offset) }
             guard room > 0 else { return -Int(ENOSPC) }
@@ -185,9 +189,11 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
     }
 
     func read(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
+        let wanted = buffer.count
         let fails = state.withLock { state in
+            state.largestTransfer = max(state.largestTransfer, wanted)
             state.reads += 1
-            return state.reads >= state.firstFailingRead
+            return state.failingReads.contains(state.reads)
         }
         return fails ? -Int(EIO) : system.read(descriptor, into: buffer, at: offset)
     }

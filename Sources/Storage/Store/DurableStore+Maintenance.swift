@@ -107,21 +107,13 @@ extension DurableStore {
             for case let segment? in index.segments { writer.segment(segment) }
             return (Array(index.queues.values), end.location.segment)
         }
-        var rest = queues[...]
-        while !rest.isEmpty {
-            lock.withLock {
-                while !writer.isFull, let queue = rest.popFirst() {
-                    if !queue.isDropped { writer.queue(queue) }
-                }
-            }
-            try writer.write()
+        for first in stride(from: 0, to: queues.count, by: 256) {
+            let copies = lock.withLock { queues[first...].prefix(256).compactMap(SnapshotWriter.QueueCopy.init) }
+            for copy in copies { try writer.queue(copy) }
         }
         for partition in 0..<StoreIndex.partitions {
             let entries = lock.withLock { index.tables[partition] }
-            for (key, entry) in entries {
-                writer.entry(key, entry)
-                if writer.isFull { try writer.write() }
-            }
+            for (key, entry) in entries { try writer.entry(key, entry) }
         }
         return start
     }

@@ -16,7 +16,7 @@ package struct StoreOptions: Sendable {
 ///
 /// A thread encodes what it wants stored into its own ``StoreBatch`` and calls ``commit(_:writingNow:)`` at the end of
 /// its tick. That gives a sequence; what was to be acknowledged may be, once ``acknowledgeable`` has reached it (a
-/// ``LogWaiter`` wakes the thread then). Messages' bodies stay on disk; the index in memory takes 16 bytes for each
+/// ``LogWaiter`` wakes the thread then). Messages' bodies stay on disk; the index in memory takes a few bytes for each
 /// message in each queue. Messages are read back with a ``StoreReader``.
 ///
 /// Commits are safe from any thread and take the store's lock once, for a time that is proportional to the batch.
@@ -205,12 +205,8 @@ package final class DurableStore: @unchecked Sendable {
         lock.withLock { queue.entries.forEach(from: position) { body($0, $1.note) } }
     }
 
-    /// The same with what rises with the time at which the messages were stored, but for those that were moved since, which are behind.
-    package func forEachPlace(
-        in queue: StoredQueue, from position: UInt64 = 0, _ body: (UInt64, _ note: UInt32, _ place: UInt64) -> Bool
-    ) {
-        lock.withLock { queue.entries.forEach(from: position) { body($0, $1.note, $1.location.rawValue) } }
-    }
+    /// The memory that a queue's index takes. Visits all its pages.
+    package func indexBytes(of queue: StoredQueue) -> Int { lock.withLock { queue.entries.heapBytes } }
 
     /// What the files hold.
     package struct Usage: Sendable, Equatable {

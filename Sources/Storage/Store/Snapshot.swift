@@ -16,14 +16,33 @@ enum Snapshot {
     static let tableTag: UInt8 = 2
     static let segmentTag: UInt8 = 3
     static let endTag: UInt8 = 0
+
+    /// The file is written and read in pieces of about this size, however long the queues are.
+    static let pieceBytes = 1 << 18
 }
 
 /// Writes it, on the maintenance thread.
 struct SnapshotWriter {
+    /// A queue at one moment. It is taken under the store's lock in constant time, and written without the lock.
+    struct QueueCopy {
+        let id: UInt64
+        let committed: UInt64
+        let record: LogLocation
+        let recordSize: Int
+        let name: [UInt8]
+        let entries: QueueEntries
+
+        init?(_ queue: StoredQueue) {
+            guard !queue.isDropped else { return nil }
+            (id, committed, name, entries) = (queue.id, queue.committed, queue.name, queue.entries)
+            (record, recordSize) = (queue.record, queue.recordSize)
+        }
+    }
+
     private let files: any FileOperations
     private let path: String
     private let descriptor: Int32
-    private let buffer = OutputBuffer(capacity: 1 << 18)
+    private let buffer = OutputBuffer(capacity: 2 * Snapshot.pieceBytes)
     private var offset = 0
     private var crc: UInt32 = 0
 
@@ -51,8 +70,7 @@ struct SnapshotWriter {
         buffer.append(raw: UInt64(segment.control))
     }
 
-    /// Under the store's lock.
-    mutating func queue(_ queue: StoredQueue) {
+    mutating func queue(_ queue: QueueCopy) throws(StorageError) {
         buffer.append(Snapshot.queueTag)
         buffer.append(raw: queue.id)
         buffer.append(raw: queue.committed)
@@ -61,28 +79,37 @@ struct SnapshotWriter {
         buffer.append(raw: UInt32(queue.name.count))
         buffer.append(queue.name)
         buffer.append(raw: UInt32(queue.entries.count))
-        queue.entries.forEach { position, entry in
-            buffer.append(raw: position)
-            buffer.append(raw: entry.place)
-            buffer.append(raw: entry.length)
-            buffer.append(raw: entry.note)
-            return true
+        var next: UInt64? = 0
+        while let start = next.take() {
+            queue.entries.forEach(from: start) { position, entry in
+                guard !isFull else {
+                    next = position
+                    return false
+                }
+                buffer.append(raw: position)
+                buffer.append(raw: entry.place)
+                buffer.append(raw: entry.length)
+                buffer.append(raw: entry.note)
+                return true
+            }
+            if isFull { try write() }
         }
     }
 
-    mutating func entry(_ key: TableKey, _ entry: TableEntry) {
+    mutating func entry(_ key: TableKey, _ entry: TableEntry) throws(StorageError) {
         buffer.append(Snapshot.tableTag)
         buffer.append(raw: key.table)
         buffer.append(raw: entry.location.rawValue)
         buffer.append(raw: entry.size)
         buffer.append(raw: UInt32(key.bytes.count))
         buffer.append(key.bytes)
+        if isFull { try write() }
     }
 
     /// Whether enough has gathered for a write.
-    var isFull: Bool { buffer.count >= 1 << 18 }
+    private var isFull: Bool { buffer.count >= Snapshot.pieceBytes }
 
-    mutating func write() throws(StorageError) {
+    private mutating func write() throws(StorageError) {
         crc = sluice_crc32c(crc, buffer.bytes.baseAddress, buffer.count)
         try writeBuffer()
     }
@@ -123,7 +150,9 @@ struct SnapshotReader {
         case loaded(StoreIndex, SegmentLog.Start)
     }
 
-    private let bytes: Bytes
+    private var window: SegmentWindow
+    /// Where the CRC begins.
+    private let end: Int
     private var at = 0
 
     static func load(directory: String, files: any FileOperations) -> Result {
@@ -134,30 +163,42 @@ struct SnapshotReader {
         let file = Segment(number: 0, salt: 0, path: path, files: files)
         file.descriptor = descriptor
         let size = max(0, files.size(descriptor))
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 8)
-        defer { memory.deallocate() }
-        let whole = Bytes(memory)
-        if file.read(into: memory, at: 0) == size, size >= 44,
-            whole.raw(size - 4, as: UInt32.self) == sluice_crc32c(0, whole.baseAddress, size - 4)
-        {
-            var reader = SnapshotReader(bytes: Bytes(rebasing: whole[..<(size - 4)]))
-            if let loaded = reader.read() { return .loaded(loaded.0, loaded.1) }
-        }
+        var reader = SnapshotReader(file, size: size)
+        defer { reader.window.deallocate() }
+        if size >= 44, reader.isIntact(), let loaded = reader.read() { return .loaded(loaded.0, loaded.1) }
         return .unusable(Finding(.snapshotUnusable, file: path, offset: 0, length: size))
     }
 
-    private init(bytes: Bytes) { self.bytes = bytes }
+    private init(_ file: Segment, size: Int) {
+        window = SegmentWindow(file, end: size)
+        end = size - 4
+    }
+
+    private mutating func isIntact() -> Bool {
+        var crc: UInt32 = 0
+        for offset in stride(from: 0, to: end, by: Snapshot.pieceBytes) {
+            guard let piece = window.bytes(at: offset, count: min(Snapshot.pieceBytes, end - offset)) else {
+                return false
+            }
+            crc = sluice_crc32c(crc, piece.baseAddress, piece.count)
+        }
+        return window.bytes(at: end, count: 4)?.raw(0, as: UInt32.self) == crc
+    }
+
+    /// Valid until the next call.
+    private mutating func next(bytes count: Int) -> Bytes? {
+        guard count <= end - at, let bytes = window.bytes(at: at, count: count) else { return nil }
+        at += count
+        return bytes
+    }
 
     private mutating func next<T: FixedWidthInteger & BitwiseCopyable>(_ type: T.Type) -> T? {
-        guard bytes.count - at >= MemoryLayout<T>.size else { return nil }
-        defer { at += MemoryLayout<T>.size }
-        return bytes.raw(at, as: type)
+        next(bytes: MemoryLayout<T>.size)?.raw(0, as: type)
     }
 
     private mutating func nextBytes() -> [UInt8]? {
-        guard let count = next(UInt32.self), Int(count) <= bytes.count - at else { return nil }
-        defer { at += Int(count) }
-        return Array(bytes[at..<(at + Int(count))])
+        guard let count = next(UInt32.self), let bytes = next(bytes: Int(count)) else { return nil }
+        return Array(bytes)
     }
 
     private mutating func read() -> (StoreIndex, SegmentLog.Start)? {
@@ -176,7 +217,7 @@ struct SnapshotReader {
                 index.replayedControl[number] = Int(clamping: control)
             case Snapshot.endTag:
                 let start = SegmentLog.Start(location: LogLocation(rawValue: location), sequence: sequence)
-                return at == bytes.count ? (index, start) : nil
+                return at == end ? (index, start) : nil
             default: return nil
             }
         }
@@ -193,7 +234,7 @@ struct SnapshotReader {
         queue.recordSize = Int(size)
         for _ in 0..<count {
             guard let position = next(UInt64.self), let place = next(UInt64.self), let length = next(UInt32.self),
-                let note = next(UInt32.self), place != 0
+                let note = next(UInt32.self), place != 0, position < .max
             else { return false }
             queue.entries.set(position, QueueEntry(place: place, length: length, note: note))
         }

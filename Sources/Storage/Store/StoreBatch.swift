@@ -254,7 +254,7 @@ package final class StoreBatch {
         log.buffer.append(raw: queue.id)
         log.buffer.append(raw: queue.committed)
         log.buffer.append(raw: queue.entries.first ?? queue.committed)
-        for gap in queue.entries.gaps(upTo: queue.committed) {
+        queue.entries.forEachGap(upTo: queue.committed) { gap in
             log.buffer.append(raw: gap.lowerBound)
             log.buffer.append(raw: gap.upperBound)
         }

@@ -14,7 +14,7 @@ final class UnroutedQueue: @unchecked Sendable {
     }
 
     private static let name = Array("unrouted".utf8)
-    /// Publishers are refused beyond either. A message takes 16 bytes of memory.
+    /// Publishers are refused beyond either. A message takes a few bytes of memory.
     private static let maxMessages = 4_000_000
     private static let maxBytes = 1 << 30
 
