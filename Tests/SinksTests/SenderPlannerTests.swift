@@ -10,6 +10,7 @@ import Testing
         var cores = ["a", "b", "c"]
         var draining: Set<String> = []
         var unreachable: Set<String> = []
+        var refused: Set<String> = []
         /// A sender with only some partitions stops.
         var hasUndividedRows = false
         var divisions = 0
@@ -34,6 +35,7 @@ import Testing
                 queue.rows = rows
                 queue.removedRows = removedRows
                 queue.isDelivering = !holders.allSatisfy(unreachable.contains)
+                queue.failing = refused.intersection(holders)
                 queue.needsOneSender = hasUndividedRows && Set(holders).count > 1
                 switch planner.plan(queue, draining: draining, now: now) {
                 case .place(let targets): holders = zip(targets, holders).map { $0 ?? $1 }
@@ -57,7 +59,7 @@ import Testing
         #expect(cluster.holders.sorted() == ["a", "b", "c"])
         cluster.run(seconds: 600, rate: 10_000)
         #expect(cluster.divisions == 1)
-        cluster.run(seconds: 31)
+        cluster.run(seconds: 36)
         #expect(cluster.holders == ["a"])
     }
 
@@ -91,7 +93,7 @@ import Testing
         }
     }
 
-    @Test func `rows without a slot keep one sender, which is divided again ever more rarely`() {
+    @Test func `a batch that spans partitions keeps one sender, which is divided again ever more rarely`() {
         var cluster = Cluster(SenderPolicy(maxSenders: 3))
         cluster.hasUndividedRows = true
         cluster.run(seconds: 3)
@@ -117,12 +119,23 @@ import Testing
         #expect(cluster.holders.sorted() == ["a", "b", "c"])
     }
 
-    @Test(arguments: 1...7) func `the shares of all partitions stay within a total`(count: Int) {
+    @Test func `a core that the receiver keeps refusing loses its partition`() {
+        var cluster = Cluster(SenderPolicy(maxSenders: 3))
+        cluster.run(seconds: 1)
+        cluster.refused = ["b"]
+        cluster.run(seconds: 2)
+        #expect(cluster.holders.contains("b"))
+        cluster.run(seconds: 2)
+        #expect(Set(cluster.holders) == ["a", "c"])
+    }
+
+    @Test(arguments: 1...7) func `the shares of all partitions add up to the total`(count: Int) {
         let shares = (0..<count).map { SlotSet(partitions: [$0], of: count) }
-        #expect(SlotSet(partitions: 0..<count, of: count).isAll)
-        #expect(shares.map(\.fraction).reduce(0, +) == 1)
+        #expect(SlotSet(partitions: Array(0..<count), of: count).isAll)
+        #expect(abs(shares.map(\.fraction).reduce(0, +) - 1) < 1e-9)
         for total in 2 * count...600 {
-            #expect((total - count + 1...total).contains(shares.map { $0.share(of: total) }.reduce(0, +)))
+            let parts = shares.map { $0.share(of: total) }
+            #expect(parts.reduce(0, +) == total && parts.allSatisfy { $0 >= 2 })
         }
     }
 }

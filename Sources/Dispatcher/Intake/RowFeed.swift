@@ -214,12 +214,12 @@ final class RowFeed: @unchecked Sendable {
     /// Applies `max_bytes` to the rows of all senders. Each finds the same excess, and drops its own part of it.
     /// - Parameters: the bytes of the new rows of this sender, and of the others.
     private func excess(found: Int, skipped: Int) -> Arrivals {
-        let total = lease.scanner.sharedBytes
+        let (total, unscanned) = lease.scanner.sharedBytes
         switch onFull {
         case .dropOldest where total > maxBytes:
             return Arrivals(oldestEnds: lease.scanner.ends(ofOldest: total - maxBytes))
-        case .dropNewest where total > maxBytes && found > 0:
-            let fraction = min(1, Double(total - maxBytes) / Double(found + skipped))
+        case .dropNewest where total - unscanned > maxBytes && found > 0:
+            let fraction = min(1, Double(total - unscanned - maxBytes) / Double(found + skipped))
             return Arrivals(excessBytes: Int(Double(found) * fraction))
         case .block:
             let isChanged = inbox.withBuffer { exchange(&$0.queueBytes, with: total) != total }

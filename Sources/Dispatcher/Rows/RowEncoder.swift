@@ -63,6 +63,8 @@ final class RowEncoder {
         output.advance(RowHeader.size)
         output.append(reason)
         let origin = RowOrigin(event)
+        // Its sender renders it again, and may succeed.
+        if let templates, let key = try? orderKey(of: row, origin, templates) { header.orderKey = key }
         // A row that is too large or nested too deeply for a copy leaves a dead letter without it.
         for kept in [renderer.redacts ? nil : row, nil] {
             output.truncate(to: mark + header.bodyEnd)
@@ -192,16 +194,12 @@ final class RowEncoder {
             header.bodyLength = UInt32(output.count - bodyStart)
             header.holdsAttempt = showsAttempt ? 1 : 0
             if parts.isPacked { header.flags.insert(.isPacked) }
-            switch order {
-            case .none, .total: header.orderKey = 0
-            case .client: header.orderKey = origin.keys?.client ?? header.orderKey
-            case .topic: header.orderKey = origin.keys?.topic ?? header.orderKey
-            case .target:
+            if case .target = order {
                 header.orderKey = stableHash(
                     Bytes(rebasing: output.bytes[(mark + RowHeader.size)...].prefix(parts.target)))
-            case .key(let template):
+            } else {
                 do throws(EvaluationError) {
-                    header.orderKey = stableHash(try template.bytes(row: row, context: templates))
+                    header.orderKey = try orderKey(of: row, origin, templates) ?? header.orderKey
                 } catch { throw templates.failure(error, in: "order_key") }
             }
             if storage != .none {
@@ -217,6 +215,20 @@ final class RowEncoder {
         } catch {
             output.truncate(to: mark)
             throw error
+        }
+    }
+
+    /// Nil if the row and its origin do not tell.
+    @inline(__always)
+    private func orderKey(of row: Value, _ origin: RowOrigin, _ templates: TemplateContext) throws(EvaluationError)
+        -> UInt64?
+    {
+        switch order {
+        case .none, .total: 0
+        case .client: origin.keys?.client
+        case .topic: origin.keys?.topic
+        case .target: nil
+        case .key(let template): stableHash(try template.bytes(row: row, context: templates))
         }
     }
 

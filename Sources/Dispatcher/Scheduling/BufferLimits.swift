@@ -27,14 +27,15 @@ struct BufferLimits {
     /// Drops the oldest rows that are not in flight.
     func dropOldest(bytes: Int) {
         let target = ledger.bytes - bytes
-        dropOldest { _ in ledger.bytes > target }
+        dropOldest(until: { ledger.bytes <= target }) { _ in ledger.bytes > target }
     }
 
     /// - Parameter isExcess: whether the row at that place is to be dropped too.
-    func dropOldest(while isExcess: (RowPlace) -> Bool) {
+    func dropOldest(until isDone: () -> Bool = { false }, while isExcess: (RowPlace) -> Bool) {
         while let lane = scheduler.lanes.oldest(), lane.firstPlace.map(isExcess) == true {
             scheduler.lanes.endFirst(of: lane) { ledger.drop($0, by: .queueFull) }
         }
+        guard !isDone() else { return }
         let waiting = scheduler.waiting.all.filter { isExcess($0.rows[0].frame.place) }
         for delivery in waiting.sorted(by: { $0.queuedAt < $1.queuedAt }) where isExcess(delivery.rows[0].frame.place) {
             scheduler.end(waiting: delivery) { ledger.drop($0, by: .queueFull) }

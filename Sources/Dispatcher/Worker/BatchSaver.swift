@@ -27,6 +27,9 @@ final class BatchSaver {
     /// They count as in flight, and have no request.
     var count: Int { waiting.count }
 
+    /// Of the batches whose ids no request has had. The next lease need not form them, and could not if it has fewer rows.
+    var unusedKeys: [[UInt8]] { waiting.keys.sorted().compactMap { waiting[$0]?.savedKey } }
+
     /// - Returns: whether the request may start at once.
     func save(_ delivery: Delivery) -> Bool {
         guard !exchange(&delivery.isSaved, with: true), delivery.rows.allSatisfy(\.frame.place.isStored) else {

@@ -124,7 +124,9 @@ final class DeliveryRun {
         }
         if let rows = arrivals.requested { backlog.absorb(rows, isRequested: true) }
         if arrivals.isCaughtUp { backlog.endCatchUp() }
-        if !arrivals.oldestEnds.isEmpty { limits.dropOldest { $0.position < arrivals.oldestEnds[$0.stream] ?? 0 } }
+        if !arrivals.oldestEnds.isEmpty {
+            limits.dropOldest(while: { $0.position < arrivals.oldestEnds[$0.stream] ?? 0 })
+        }
     }
 
     private func adopt(_ span: RowSpan) {
@@ -209,6 +211,7 @@ final class DeliveryRun {
     /// Leaves the stored rows to their logs. The sink must have no write.
     /// - Returns: the other rows, oldest first.
     func end() -> [RowChunk] {
+        ledger.exit.settled.batchKeys += saver?.unusedKeys ?? []
         settle(isFinal: true)
         feed.removeUnreadDropped()
         let (batches, queued) = scheduler.removeAll()

@@ -2,22 +2,26 @@
 /// every n-th slot. [ADR-0054]
 package struct SlotSet: Sendable, Equatable {
     static let slotCount = 64
-    package static let all = SlotSet(partitions: [0], of: 1)
 
+    private let partitions: [Int]
+    private let count: Int
     private var bits: UInt64 = 0
 
-    package init(partitions: some Sequence<Int>, of count: Int) {
+    package init(partitions: [Int], of count: Int) {
+        self.partitions = partitions
+        self.count = count
         for partition in partitions {
             for slot in stride(from: partition, to: Self.slotCount, by: count) { bits |= 1 << slot }
         }
     }
 
     package var isAll: Bool { bits == .max }
-    package var fraction: Double { Double(bits.nonzeroBitCount) / Double(Self.slotCount) }
+    package var fraction: Double { Double(partitions.count) / Double(count) }
 
     /// Its part of a limit that all senders share; at least 1.
     package func share(of total: Int) -> Int {
-        isAll || total == .max ? total : max(1, total * bits.nonzeroBitCount / Self.slotCount)
+        guard !isAll, total != .max else { return total }
+        return max(1, partitions.reduce(0) { $0 + total * ($1 + 1) / count - total * $1 / count })
     }
 
     /// - Parameter note: from ``SlotRule/note(of:use:)``.
@@ -44,6 +48,6 @@ package struct SlotRule: Sendable {
         guard !header.flags.contains(.hasForeignKey) else { return use }
         // Runs of rows without an order share a slot, since they are read and removed faster.
         let slot = UInt32(truncatingIfNeeded: isOrdered ? header.orderKey : header.id.low >> 4 &+ header.id.high)
-        return (use ^ (frame.isUnrendered ? ~seed : seed)) & ~Self.slotMask | slot & Self.slotMask
+        return (use ^ seed) & ~Self.slotMask | slot & Self.slotMask
     }
 }

@@ -59,7 +59,7 @@ package struct QueueHealth: Sendable, Equatable {
     package var refusedRows = 0
     /// The cause, while a failure that affects all rows pauses the deliveries.
     package var faultPause: String?
-    /// It has some of the partitions, and has stopped at rows that belong to none of them alone.
+    /// It has found rows that belong to no single partition.
     var needsOneSender = false
 
     package init() {}

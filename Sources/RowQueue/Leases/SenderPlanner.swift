@@ -20,8 +20,10 @@ package struct SenderPlanner {
         package var rows = 0
         /// Rises with each row that leaves the shared log.
         package var removedRows = 0
-        /// The receiver takes rows, and no pause or rate limit holds them back.
+        /// The receiver takes rows, and no pause or breaker holds them back.
         package var isDelivering = false
+        /// The holders that are disconnected while another one is connected.
+        package var failing: Set<String> = []
         /// See ``QueueHealth/needsOneSender``.
         package var needsOneSender = false
 
@@ -54,7 +56,10 @@ package struct SenderPlanner {
 
     /// Below this many rows a second, the receiver is the limit or the load is light, so more senders would not help.
     private static let minRate = 500
-    private static let minSampleTime: Int64 = 100
+    /// A queue is divided quickly, and a short burst does not keep it divided.
+    private static let sampleTime: (undivided: Int64, divided: Int64) = (100, 5000)
+    /// In an outage, all senders are disconnected within this time.
+    private static let failureTime: Int64 = 3000
     /// A queue returns to one sender after this time below ``minRate``.
     private static let quietTime: Int64 = 30_000
     private static let firstDivisionDelay: Int64 = 5000
@@ -65,7 +70,8 @@ package struct SenderPlanner {
     /// A sender has asked for all partitions, and does not have them yet.
     private var isGathering = false
     private var undivided = Backoff()
-    /// The cores that could not reach the receiver.
+    private var failingSince: [String: Int64] = [:]
+    /// The cores that could not deliver.
     private var avoided: [String: Backoff] = [:]
 
     package init() {}
@@ -104,27 +110,32 @@ package struct SenderPlanner {
             if queue.leases.count > 1 { busyUntil = now + Self.quietTime }
             return
         }
-        guard now - at >= Self.minSampleTime else { return }
+        guard now - at >= (queue.leases.count > 1 ? Self.sampleTime.divided : Self.sampleTime.undivided) else { return }
         sample = (queue.removedRows, now)
         guard (queue.removedRows - removedRows) * 1000 >= Self.minRate * Int(now - at) else { return }
-        if queue.leases.count > 1 || queue.isDelivering && queue.rows >= queue.policy.minBacklog ?? 0 {
+        if queue.isDelivering, queue.leases.count > 1 || queue.rows >= queue.policy.minBacklog ?? 0 {
             busyUntil = now + Self.quietTime
         }
     }
 
     private mutating func noteObstacles(_ queue: Queue, _ now: Int64) {
+        let known = exchange(&failingSince, with: [:])
+        for core in queue.failing { failingSince[core] = known[core] ?? now }
         guard queue.leases.count > 1 else {
             if exchange(&isGathering, with: false) { undivided.start(first: Self.firstDivisionDelay, now) }
             return
         }
         if queue.needsOneSender { isGathering = true }
-        for case let holder? in queue.leases.filter(\.isUnreachable).map(\.holder) {
+        let failed = failingSince.filter { now - $0.value >= Self.failureTime }.keys
+        for holder in queue.leases.filter(\.isUnreachable).compactMap(\.holder) + failed {
             avoided[holder, default: Backoff()].start(first: Self.firstAvoidance, now)
         }
     }
 
     private func wantsSeveral(_ queue: Queue, _ now: Int64) -> Bool {
-        guard !isGathering, now >= undivided.end, queue.policy.minBacklog == nil || now < busyUntil else {
+        guard !isGathering, !queue.needsOneSender, now >= undivided.end,
+            queue.policy.minBacklog == nil || now < busyUntil
+        else {
             return false
         }
         // In an outage the cores try the receiver one after the other.

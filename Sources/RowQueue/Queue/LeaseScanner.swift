@@ -23,8 +23,11 @@ package final class LeaseScanner {
     private let slots: SlotSet
     /// The size of the other senders' rows that it has found.
     package private(set) var skippedBytes = 0
-    /// See ``QueueHealth/needsOneSender``. It finds no more shared rows then.
-    private(set) var needsOneSender = false
+    /// It has only some of the slots, and has met a row without a slot or a batch that spans partitions. It finds no more
+    /// shared rows then.
+    private(set) var isStopped = false
+    /// By stream id, the position after the last shared row without a slot.
+    private var unslottedEnds: [UInt64: UInt64] = [:]
     /// The last read of the shared log has failed.
     private(set) var isUnreadable = false
 
@@ -86,10 +89,10 @@ package final class LeaseScanner {
                         case let entry?? = source.log.store.withStore({ SavedBatches.listing(of: row, in: $0) }),
                         sources[index].restored.insert(row).inserted
                     else { continue }
-                    guard add(entry, of: stream, to: &spans, &spanner, uses) else { return needsOneSender ? [] : nil }
+                    guard add(entry, of: stream, to: &spans, &spanner, uses) else { return isStopped ? [] : nil }
                 }
                 guard spans.isEmpty || skippedBytes == skipped else {
-                    needsOneSender = true
+                    isStopped = true
                     return []
                 }
                 if !spans.isEmpty || !isDivided(source) { batches.append((batch.key, spans)) }
@@ -101,7 +104,7 @@ package final class LeaseScanner {
     /// Appends the next rows, a bounded number.
     /// - Returns: nil if there are more; else whether it has reached the end.
     package func scan(uses: UseResolver, into spans: inout [RowSpan]) -> ReadResult? {
-        for index in sources.indices where !needsOneSender || !sources[index].log.isShared {
+        for index in sources.indices where !isStopped || !sources[index].log.isShared {
             var spanner = Spanner(source: index)
             var scanner = sources[index].scanner
             let hasMore = sources[index].log.store.withStore { store in
@@ -126,7 +129,9 @@ package final class LeaseScanner {
         typealias Known = (stream: UInt64, note: UInt32, hasSlot: Bool, index: Int, use: Int, overhead: Int)
 
         let source: Int
-        var known: [Known] = []
+        var slotted: [Known] = []
+        /// By stream id and note. Rows of another order have 64 notes for each use.
+        var others: [SIMD2<UInt64>: Known] = [:]
         var problem: ReadResult?
     }
 
@@ -138,15 +143,16 @@ package final class LeaseScanner {
         _ entry: ListedMessage, of stream: RowStream, to spans: inout [RowSpan], _ spanner: inout Spanner,
         _ uses: UseResolver
     ) -> Bool {
-        let known = spanner.known.last {
-            $0.stream == stream.id && ($0.note ^ entry.note) <= ($0.hasSlot ? SlotRule.slotMask : 0)
-        }
+        let known =
+            spanner.slotted.last { $0.stream == stream.id && $0.note ^ entry.note <= SlotRule.slotMask }
+            ?? spanner.others[SIMD2(stream.id, UInt64(entry.note))]
         guard let known = known ?? resolve(entry, of: stream, &spanner, uses) else { return spanner.problem == nil }
         let isShared = sources[spanner.source].log.isShared
         let bytes = max(RowHeader.size, entry.bytes - known.overhead)
-        if isShared, !slots.isAll, !known.hasSlot {
-            needsOneSender = true
-            return false
+        if isShared, !known.hasSlot, sources[0].notes.slotRule != nil || !slots.isAll {
+            unslottedEnds[stream.id] = entry.position + 1
+            isStopped = !slots.isAll
+            if isStopped { return false }
         } else if isShared, !slots.contains(note: entry.note) {
             skippedBytes += bytes
             return true
@@ -166,7 +172,7 @@ package final class LeaseScanner {
         let current =
             source.log.isShared ? [binding.sharedStream, binding.entry.action.releasedStream] : [binding.localStream]
         let isCurrent = current.contains(stream.name)
-        let lookup = source.notes.lookUp(entry, of: stream, isCurrent: isCurrent, origin: source.origin, source.reader)
+        let lookup = source.notes.lookUp(entry, of: stream, origin: source.origin, source.reader)
         var meaning = RowNotes.Meaning()
         switch lookup {
         case .found(let found): meaning = found
@@ -179,33 +185,58 @@ package final class LeaseScanner {
         }
         let index = queue.index(of: stream, isShared: source.log.isShared)
         let known = (stream.id, entry.note, meaning.hasSlot, index, uses(meaning.use, isCurrent), meaning.overhead)
-        if case .found = lookup { spanner.known.append(known) }
+        if meaning.hasSlot {
+            spanner.slotted.append(known)
+        } else if case .found = lookup {
+            spanner.others[SIMD2(stream.id, UInt64(entry.note))] = known
+        }
         return known
     }
 
-    /// The size of all senders' rows in the shared log, which the lease must include.
-    package var sharedBytes: Int {
-        let size = sources[0].scanner.streams.size(in: sources[0].log)
-        return size.bytes - size.rows * sources[0].notes.overhead
+    // MARK: The rows of all senders. The lease must include the shared log.
+
+    /// See ``QueueHealth/needsOneSender``.
+    func needsOneSender() -> Bool {
+        guard !unslottedEnds.isEmpty else { return isStopped }
+        sources[0].log.store.withStore { store in
+            unslottedEnds = unslottedEnds.filter { id, end in
+                store.queue(id).flatMap { store.firstPosition(of: $0) } ?? end < end
+            }
+        }
+        return isStopped || !unslottedEnds.isEmpty
     }
 
-    /// By ``RowPlace/stream``, the position below which the oldest shared rows of all senders have that size.
-    package func ends(ofOldest bytes: Int) -> [Int: UInt64] {
-        var scanner = StreamScanner(clusterID: queue.logs.shared.clusterID)
-        scanner.add(sources[0].scanner.streams)
-        var left = bytes
-        var ends: [UInt64: UInt64] = [:]
-        sources[0].log.store.withStore { store in
-            func take(_ stream: RowStream, _ entry: ListedMessage) -> Bool {
-                left -= entry.bytes - sources[0].notes.overhead
-                ends[stream.id] = entry.position + 1
-                return left > 0
-            }
-            while scanner.scan(store, to: sources[0].ends, take), left > 0 {}
-        }
-        return Dictionary(
-            uniqueKeysWithValues: scanner.streams.map { (queue.index(of: $0, isShared: true), ends[$0.id] ?? 0) })
+    /// The size of the rows, and an estimate of the part that has not been scanned.
+    package var sharedBytes: (all: Int, unscanned: Int) {
+        let source = sources[0]
+        let size = source.scanner.streams.size(in: source.log)
+        let all = size.bytes - size.rows * source.notes.overhead
+        let unscanned = source.log.store.withStore(source.scanner.unscannedPositions) ?? 0
+        return (all, all / max(1, size.rows) * min(size.rows, unscanned))
     }
+
+    /// By ``RowPlace/stream``, the position below which the oldest rows have that size.
+    package func ends(ofOldest bytes: Int) -> [Int: UInt64] {
+        let source = sources[0]
+        var left = bytes
+        var ends: [Int: UInt64] = [:]
+        source.log.store.withStore { store in
+            for stream in source.scanner.streams {
+                guard let stored = store.queue(stream.id) else { continue }
+                var end: UInt64 = 0
+                while left > 0, case let page = store.list(stored, from: end, limit: 256), !page.isEmpty {
+                    for entry in page where left > 0 {
+                        left -= entry.bytes - source.notes.overhead
+                        end = entry.position + 1
+                    }
+                }
+                ends[queue.index(of: stream, isShared: true)] = end
+            }
+        }
+        return ends
+    }
+
+    // MARK: Reading
 
     /// Calls `body` with the spans' rows that still exist, in order. Blocks for the disk.
     /// - Returns: after a complete read, each span's rows that are damaged and have no other copy. The caller ends them.

@@ -28,10 +28,8 @@ final class RowNotes {
     /// By stream id, whether the note has a slot, and the note without it.
     private var known: [[UInt64]: Meaning] = [:]
 
-    /// - Parameters:
-    ///   - isCurrent: whether the stream is that of the action as it is.
-    ///   - origin: see ``RowStream/withRow(_:origin:_:)``.
-    func lookUp(_ entry: ListedMessage, of stream: RowStream, isCurrent: Bool, origin: UInt64, _ reader: EntryReader)
+    /// - Parameter origin: see ``RowStream/withRow(_:origin:_:)``.
+    func lookUp(_ entry: ListedMessage, of stream: RowStream, origin: UInt64, _ reader: EntryReader)
         -> Lookup
     {
         func name(hasSlot: Bool) -> [UInt64] {
@@ -43,10 +41,7 @@ final class RowNotes {
         let result = reader.read(entry.position..<entry.position + 1, of: stream.id) { message in
             lookup = .damaged
             _ = stream.withRow(message, origin: origin) { row in
-                // An edit may give an unrendered row its order key.
-                let hasSlot =
-                    slotRule?.note(of: row.frame, use: row.use.note) == entry.note && !row.hasForeignKey
-                    && (isCurrent || !row.frame.isUnrendered)
+                let hasSlot = slotRule?.note(of: row.frame, use: row.use.note) == entry.note && !row.hasForeignKey
                 overhead = Self.entryOverhead + message.body.count - row.frame.length
                 let meaning = Meaning(use: row.use, overhead: overhead, hasSlot: hasSlot)
                 known[name(hasSlot: hasSlot)] = meaning

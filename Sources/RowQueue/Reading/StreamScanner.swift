@@ -39,6 +39,11 @@ struct StreamScanner {
 
     var streams: [RowStream] { cursors.map(\.stream) }
 
+    func unscannedPositions(in store: DurableStore) -> Int {
+        let ends = store.ends(of: cursors.map(\.stream.id))
+        return cursors.reduce(0) { $0 + max(0, Int(ends[$1.stream.id] ?? 0) - Int($1.next)) }
+    }
+
     mutating func skip(to position: UInt64) { for index in cursors.indices { cursors[index].next = position } }
 
     /// Calls `body` with the next rows, up to a page of each stream, until it refuses one.

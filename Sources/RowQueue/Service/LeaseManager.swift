@@ -93,11 +93,13 @@ struct LeaseManager {
         let ends = log.store.withStore { $0.ends(of: streams.map(\.id)) } ?? [:]
         queue.rows = streams.size(in: log).rows
         queue.removedRows = Int(ends.values.reduce(0, +)) - queue.rows
-        let healths = leases.compactMap(\.holder).compactMap { cluster.reports[$0]?.queues[stream]?.health }
-        queue.needsOneSender = healths.contains(where: \.needsOneSender)
-        queue.isDelivering = healths.contains {
-            $0.connection == .connected && [nil, .order, .receiver].contains($0.limiter)
+        let senders = leases.compactMap(\.holder).compactMap { holder in
+            cluster.reports[holder]?.queues[stream]?.health.map { (name: holder, health: $0) }
         }
+        let connected = senders.map(\.health).filter { $0.connection == .connected }
+        queue.needsOneSender = senders.contains(where: \.health.needsOneSender)
+        queue.isDelivering = connected.contains { $0.limiter != .pause && $0.limiter != .breaker }
+        if !connected.isEmpty { queue.failing = Set(senders.filter { $0.health.connection.reason != nil }.map(\.name)) }
         return queue
     }
 

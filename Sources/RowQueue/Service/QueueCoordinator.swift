@@ -184,7 +184,7 @@ final class QueueCoordinator {
                     holders: supervisor.holders(of: entry, shared))
             }
             if supervisor.sharedKey != nil { queue.health = reader?.health }
-            queue.health?.needsOneSender = supervisor.lease?.scanner.needsOneSender == true
+            queue.health?.needsOneSender = supervisor.lease?.scanner.needsOneSender() == true
             if binding.entry.action.isShareable || queue.ownRows > 0 { report.queues[binding.sharedStream] = queue }
         }
         report.removed = shared.contents.parkedRows(in: logs.shared)

@@ -78,9 +78,9 @@ final class QueueSupervisor {
         if let key = sharedKey, !lease.isRevoked, !shared.isBehind, lease.sources.shared?.opening == shared.opening {
             lease.scanner.offer(shared: shared.contents.streams[key] ?? [], ends: shared.ends)
         }
-        let wasStopped = lease.scanner.needsOneSender
+        let wasStopped = lease.scanner.isStopped
         if let next = reader?.pump() { delay = min(delay ?? next, next) }
-        if lease.scanner.needsOneSender != wasStopped { queue.noteChange() }
+        if lease.scanner.isStopped != wasStopped { queue.noteChange() }
         return delay
     }
 
@@ -154,12 +154,16 @@ final class QueueSupervisor {
     private func passOnLeases(_ binding: ActionQueue.Binding, _ shared: SharedQueues) {
         guard shared.isReadable, let entry = shared.entry(of: binding.sharedStream) else { return }
         let held = lease?.sources.shared?.epochs
-        for (partition, lease) in entry.leases.enumerated() where lease.holder == node {
+        let isAlone = held != nil && entry.leases.count > 1 && !queue.logs.shared.conditions.contains(.replicated)
+        for (partition, lease) in entry.leases.enumerated() {
             // The worker may still be sending the partition's rows, unless its lease names that partition as another's.
-            guard let successor = lease.successor,
-                held.map({ $0.count == entry.leases.count && $0[partition] == nil }) ?? true,
-                passedEpochs.updateValue(lease.epoch, forKey: partition) != lease.epoch
-            else { continue }
+            let isFree = held.map { $0.count == entry.leases.count && $0[partition] == nil } ?? true
+            var successor = lease.holder == node && isFree ? lease.successor : nil
+            // The only core sends all rows, so a core that joins must get its partitions from this one.
+            if isAlone, lease.holder != node || lease.successor != nil { successor = node }
+            guard let successor, passedEpochs.updateValue(lease.epoch, forKey: partition) != lease.epoch else {
+                continue
+            }
             let batch = RowLogBatch()
             ControlRecord.grant(key: entry.key(ofPartition: partition), epoch: lease.epoch, to: successor).append(
                 to: batch)
