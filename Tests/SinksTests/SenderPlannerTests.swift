@@ -119,13 +119,13 @@ import Testing
         #expect(cluster.holders.sorted() == ["a", "b", "c"])
     }
 
-    @Test func `a core that the receiver keeps refusing loses its partition`() {
+    @Test func `a core that the receiver keeps refusing loses its partition once others deliver`() {
         var cluster = Cluster(SenderPolicy(maxSenders: 3))
         cluster.run(seconds: 1)
         cluster.refused = ["b"]
-        cluster.run(seconds: 2)
+        cluster.run(seconds: 60)
         #expect(cluster.holders.contains("b"))
-        cluster.run(seconds: 2)
+        cluster.run(seconds: 1, rate: 4)
         #expect(Set(cluster.holders) == ["a", "c"])
     }
 

@@ -203,7 +203,7 @@ package enum SinkOperations {
             let what = request.webhookId.map { "no failing request with the webhook-id \($0)" } ?? "no stuck row"
             let unknown = missing.isEmpty ? "" : ", but \(missing.joined(separator: ", ")) did not answer"
             throw ControlError(
-                .notFound,
+                missing.isEmpty ? .notFound : .unavailable,
                 "\(request.id) has \(what)\(unknown)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(request.id)' shows as a retry"
             )
         }

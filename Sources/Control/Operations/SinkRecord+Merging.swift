@@ -34,7 +34,8 @@ extension SinkRecord {
         bufferedBytes = parts.map(\.bufferedBytes).reduce(0, +)
         oldestAgeMs = parts.compactMap(\.oldestAgeMs).max()
         // This is the whole backlog on every node, and includes the rows of a missing sender.
-        clusterQueued = parts.map(\.clusterQueued).max() ?? 0
+        let counted = (metrics["queuing"] ?? 0) + (metrics["inflight"] ?? 0)
+        clusterQueued = parts.map(\.clusterQueued).reduce(counted, max)
         let sending = answers.filter { [senders] in senders?.contains($0.node) ?? true }
         concurrencyLimit = sending.map(\.value.concurrencyLimit).reduce(0, +)
 

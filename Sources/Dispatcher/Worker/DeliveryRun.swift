@@ -211,7 +211,7 @@ final class DeliveryRun {
     /// Leaves the stored rows to their logs. The sink must have no write.
     /// - Returns: the other rows, oldest first.
     func end() -> [RowChunk] {
-        ledger.exit.settled.batchKeys += saver?.unusedKeys ?? []
+        if lease.isHandedOver { ledger.exit.settled.batchKeys += saver?.unusedKeys ?? [] }
         settle(isFinal: true)
         feed.removeUnreadDropped()
         let (batches, queued) = scheduler.removeAll()

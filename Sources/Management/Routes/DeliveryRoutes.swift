@@ -81,7 +81,7 @@ enum DeliveryRoutes {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
         .change(.post, "/actions/{id}/retry", "Retry at once, ending every back-off", query: ["node"]) {
-            _ = try $0.gather(SinkOperations.retry, .init(id: $0["id"], isLocal: true))
+            try $0.broadcast(SinkOperations.retry, .init(id: $0["id"], isLocal: true))
         },
         .send(
             .post, "/actions/{id}/resend", "Send a logged request's row once more, from the node that logged it",

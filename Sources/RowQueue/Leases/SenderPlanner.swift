@@ -22,7 +22,7 @@ package struct SenderPlanner {
         package var removedRows = 0
         /// The receiver takes rows, and no pause or breaker holds them back.
         package var isDelivering = false
-        /// The holders that are disconnected while another one is connected.
+        /// The holders that a fault has paused while another one is connected.
         package var failing: Set<String> = []
         /// See ``QueueHealth/needsOneSender``.
         package var needsOneSender = false
@@ -58,7 +58,7 @@ package struct SenderPlanner {
     private static let minRate = 500
     /// A queue is divided quickly, and a short burst does not keep it divided.
     private static let sampleTime: (undivided: Int64, divided: Int64) = (100, 5000)
-    /// In an outage, all senders are disconnected within this time.
+    /// A fault that affects all senders pauses them within this time.
     private static let failureTime: Int64 = 3000
     /// A queue returns to one sender after this time below ``minRate``.
     private static let quietTime: Int64 = 30_000
@@ -70,7 +70,7 @@ package struct SenderPlanner {
     /// A sender has asked for all partitions, and does not have them yet.
     private var isGathering = false
     private var undivided = Backoff()
-    private var failingSince: [String: Int64] = [:]
+    private var failingSince: [String: (at: Int64, removedRows: Int)] = [:]
     /// The cores that could not deliver.
     private var avoided: [String: Backoff] = [:]
 
@@ -120,13 +120,14 @@ package struct SenderPlanner {
 
     private mutating func noteObstacles(_ queue: Queue, _ now: Int64) {
         let known = exchange(&failingSince, with: [:])
-        for core in queue.failing { failingSince[core] = known[core] ?? now }
+        for core in queue.failing { failingSince[core] = known[core] ?? (now, queue.removedRows) }
         guard queue.leases.count > 1 else {
             if exchange(&isGathering, with: false) { undivided.start(first: Self.firstDivisionDelay, now) }
             return
         }
         if queue.needsOneSender { isGathering = true }
-        let failed = failingSince.filter { now - $0.value >= Self.failureTime }.keys
+        // A sender without rows stays connected, so others must also have delivered since.
+        let failed = failingSince.filter { now - $1.at >= Self.failureTime && queue.removedRows > $1.removedRows }.keys
         for holder in queue.leases.filter(\.isUnreachable).compactMap(\.holder) + failed {
             avoided[holder, default: Backoff()].start(first: Self.firstAvoidance, now)
         }

@@ -45,6 +45,7 @@ package final class QueueLease: @unchecked Sendable {
     package let scanner: LeaseScanner
     private let queue: ActionQueue
     private let revoked = Atomic(false)
+    private let handedOver = Atomic(false)
     private let released = Atomic(false)
 
     init(_ sources: Sources, of queue: ActionQueue) {
@@ -66,6 +67,12 @@ package final class QueueLease: @unchecked Sendable {
 
     /// The holder may call it too, to begin again with all rows that its logs have.
     package func revoke() { if !revoked.exchange(true, ordering: .acquiringAndReleasing) { queue.reader?.wake() } }
+
+    /// Whether it ends in a planned move, so that no other core has begun to send its rows.
+    package internal(set) var isHandedOver: Bool {
+        get { handedOver.load(ordering: .acquiring) }
+        set { handedOver.store(newValue, ordering: .releasing) }
+    }
 
     /// After the holder's last ``settle(_:letters:)``.
     package func release() {

@@ -99,7 +99,7 @@ struct LeaseManager {
         let connected = senders.map(\.health).filter { $0.connection == .connected }
         queue.needsOneSender = senders.contains(where: \.health.needsOneSender)
         queue.isDelivering = connected.contains { $0.limiter != .pause && $0.limiter != .breaker }
-        if !connected.isEmpty { queue.failing = Set(senders.filter { $0.health.connection.reason != nil }.map(\.name)) }
+        if !connected.isEmpty { queue.failing = Set(senders.filter { $0.health.faultPause != nil }.map(\.name)) }
         return queue
     }
 

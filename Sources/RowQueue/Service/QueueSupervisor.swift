@@ -56,6 +56,10 @@ final class QueueSupervisor {
             undecidedSince = nil
         }
         if let lease {
+            let leases = shared.entry(of: binding.sharedStream)?.leases ?? []
+            lease.isHandedOver =
+                queue.logs.shared.conditions.contains(.served)
+                && leases.contains { $0.holder == node && $0.successor != nil }
             if lease.sources != wanted || reader?.isSending != true { lease.revoke() }
         } else if let reader, reader.isSending, !isUndecided, isCheckedIn(for: wanted.shared, shared) {
             let offered = QueueLease(wanted, of: queue)

@@ -22,9 +22,13 @@ struct SinkCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             let health = HealthLookup(.action, on: node)
             func judged(_ sinks: [SinkRecord]) throws -> [SinkRecord] { try sinks.map { try health.adding(to: $0) } }
-            try node.show(
-                SinkOperations.list, .init(includesDisabled: true), completing: judged, merging: SinkRecord.merging
-            ) { sinks in
+            // Another node may have applied a change of the rules that this one has not.
+            func own(_ all: Gathered<[SinkRecord]>) throws -> [SinkRecord] {
+                let ids = Set(try node.client.run(SinkOperations.list, .init(includesDisabled: true)).map(\.id))
+                return SinkRecord.merging(all).filter { ids.contains($0.id) }
+            }
+            try node.show(SinkOperations.list, .init(includesDisabled: true), completing: judged, merging: own) {
+                sinks in
                 let shown = ShortForm.naming(among: sinks.map(\.id))
                 return sinks.lines(or: "No sinks.") { $0.line(as: shown($0.id)) }
             }

@@ -96,7 +96,7 @@ def test_counters_and_requests_are_those_of_all_nodes_that_answer(site):
     assert names[2] in result.stderr
     for command in ("sinks deliveries", "sinks retry", "rules show"):
         assert names[2] in first.ctl(*command.split(), "hook").stderr, command
-    assert first.api.request("POST", "actions/hook/retry").status == 204
+    assert first.api.request("POST", "actions/hook/retry").status == 503
     assert first.ctl("sinks", "show", "nothing", check=False).returncode == 4
 
 
