@@ -13,6 +13,8 @@ struct PendingCall {
 final class MeshLink: ConnectionUser, @unchecked Sendable {
     /// Bytes that one write gathers.
     private static let writeSize = 256 * 1024
+    /// What a frame's header alone reserves. The buffer of a larger frame grows as its bytes arrive.
+    private static let maxReservedBytes = 16 << 20
     /// Of batches: when so many have come they are acknowledged at once. A small part of ``MeshOptions/window``.
     private static let mostOwedBytes = 256 * 1024
     private static let acknowledgementDelay = TimeAmount.milliseconds(5)
@@ -125,7 +127,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             return (count, "a frame of \(header.length) bytes exceeds the limit")
         }
         guard partial.count == header.frameSize else {
-            partial.reserve(header.frameSize - partial.count)
+            partial.reserve(max(0, min(header.frameSize, Self.maxReservedBytes) - partial.count))
             return (count, nil)
         }
         let problem = take(header, Bytes(rebasing: partial.bytes[FrameHeader.size...]))
