@@ -142,7 +142,8 @@ struct SnapshotWriter {
     }
 }
 
-/// Reads it. Everything in the file is checked by its CRC first, then by bounds.
+/// Reads it. Everything in the file is checked by its CRC first, then by bounds. A large file is read twice for that, so
+/// the bytes that are parsed are checked as well.
 struct SnapshotReader {
     enum Result {
         case none
@@ -154,6 +155,8 @@ struct SnapshotReader {
     /// Where the CRC begins.
     private let end: Int
     private var at = 0
+    /// Of the bytes before `at`.
+    private var parsedCRC: UInt32 = 0
 
     static func load(directory: String, files: any FileOperations) -> Result {
         let path = directory + "/" + Snapshot.fileName
@@ -165,7 +168,9 @@ struct SnapshotReader {
         let size = max(0, files.size(descriptor))
         var reader = SnapshotReader(file, size: size)
         defer { reader.window.deallocate() }
-        if size >= 44, reader.isIntact(), let loaded = reader.read() { return .loaded(loaded.0, loaded.1) }
+        if size >= 44, let crc = reader.verifiedCRC(), let loaded = reader.read(), reader.parsedCRC == crc {
+            return .loaded(loaded.0, loaded.1)
+        }
         return .unusable(Finding(.snapshotUnusable, file: path, offset: 0, length: size))
     }
 
@@ -174,21 +179,23 @@ struct SnapshotReader {
         end = size - 4
     }
 
-    private mutating func isIntact() -> Bool {
+    /// - Returns: nil when the file does not match its CRC.
+    private mutating func verifiedCRC() -> UInt32? {
         var crc: UInt32 = 0
         for offset in stride(from: 0, to: end, by: Snapshot.pieceBytes) {
             guard let piece = window.bytes(at: offset, count: min(Snapshot.pieceBytes, end - offset)) else {
-                return false
+                return nil
             }
             crc = sluice_crc32c(crc, piece.baseAddress, piece.count)
         }
-        return window.bytes(at: end, count: 4)?.raw(0, as: UInt32.self) == crc
+        return window.bytes(at: end, count: 4)?.raw(0, as: UInt32.self) == crc ? crc : nil
     }
 
     /// Valid until the next call.
     private mutating func next(bytes count: Int) -> Bytes? {
         guard count <= end - at, let bytes = window.bytes(at: at, count: count) else { return nil }
         at += count
+        parsedCRC = sluice_crc32c(parsedCRC, bytes.baseAddress, count)
         return bytes
     }
 
@@ -233,9 +240,10 @@ struct SnapshotReader {
         queue.record = LogLocation(rawValue: record)
         queue.recordSize = Int(size)
         for _ in 0..<count {
-            guard let position = next(UInt64.self), let place = next(UInt64.self), let length = next(UInt32.self),
-                let note = next(UInt32.self), place != 0, position < .max
-            else { return false }
+            guard let bytes = next(bytes: 24) else { return false }
+            let (position, place) = (bytes.raw(0, as: UInt64.self), bytes.raw(8, as: UInt64.self))
+            let (length, note) = (bytes.raw(16, as: UInt32.self), bytes.raw(20, as: UInt32.self))
+            guard place != 0, position < .max else { return false }
             queue.entries.set(position, QueueEntry(place: place, length: length, note: note))
         }
         index.queues[id] = queue
