@@ -128,6 +128,90 @@ import Testing
         #expect(queue.nextPosition == 210)
     }
 
+    /// Waits until the files have not changed for a while.
+    private static func waitForRest(_ directory: TemporaryDirectory) {
+        wait {
+            let before = directory.logs
+            usleep(100_000)
+            return directory.logs == before
+        }
+    }
+
+    /// The payload sizes of the "removed state" records in the files.
+    private static func removedStateSizes(_ directory: TemporaryDirectory) -> [Int] {
+        directory.logs.flatMap { name in
+            directory.read(name).withUnsafeBytes { bytes in
+                var (sizes, at) = ([Int](), 64)
+                while at + 16 <= bytes.count {
+                    let size = Int(bytes.loadUnaligned(fromByteOffset: at + 4, as: UInt32.self))
+                    if bytes[at + 15] == 5 { sizes.append(size) }
+                    at += 16 + (size + 7) / 8 * 8
+                }
+                return sizes
+            }
+        }
+    }
+
+    @Test func `more gaps than a segment holds are condensed once, into records of bounded size`() throws {
+        let directory = TemporaryDirectory()
+        let options = options(directory, segmentBytes: 400_000)
+        let gaps: UInt64 = 50_000
+        do {
+            let files = FaultyFiles()
+            let (store, _) = try DurableStore.open(options, files: files)
+            defer { store.close() }
+            let batch = store.makeBatch()
+            let queue = try batch.makeQueue(store, name: "q")
+            for row in 1...2 * gaps {
+                try batch.append("row", to: queue)
+                if row % 1000 == 0 { try store.commit(batch) }
+            }
+            try store.log.waitForWriter()
+            let calls = files.calls
+            for gap in 1...gaps {
+                batch.remove(2 * gap - 1, from: queue)
+                if gap % 1000 == 0 { try store.commit(batch) }
+            }
+            try store.log.waitForWriter()
+            // The removals fill five segments, and the gaps two.
+            Self.wait { files.trace[calls...].contains("remove") }
+            Self.waitForRest(directory)
+        }
+        let sizes = Self.removedStateSizes(directory)
+        #expect(sizes.count > 1 && sizes.allSatisfy { $0 <= 128 * 1024 })
+        #expect(sizes.reduce(0, +) <= 20 * gaps)
+        unlink(directory.path + "/snapshot")
+        let (store, report) = try DurableStore.open(options)
+        defer { store.close() }
+        #expect(report.findings.isEmpty)
+        var positions: [UInt64] = []
+        store.forEachNote(in: try #require(store.queues().first)) { position, _ in
+            positions.append(position)
+            return true
+        }
+        let isEverySecond = positions.elementsEqual(stride(from: 0, to: 2 * gaps, by: 2))
+        #expect(isEverySecond)
+    }
+
+    @Test func `deletions behind a segment that stays are not moved for ever, and do not pile up`() throws {
+        let directory = TemporaryDirectory()
+        let (store, _) = try DurableStore.open(options(directory))
+        defer { store.close() }
+        let batch = store.makeBatch()
+        let queue = try batch.makeQueue(store, name: "q")
+        let text = String(repeating: "h", count: 8000)
+        try batch.append(text, to: queue)
+        try store.commit(batch)
+        for key in 0..<400 {
+            batch.delete("\(key)" + String(repeating: "k", count: 400))
+            try store.commit(batch)
+        }
+        try store.log.waitForWriter()
+        Self.wait { store.usage.segments <= 12 }
+        Self.waitForRest(directory)
+        #expect(try store.text(of: queue) == [text])
+    }
+
     @Test func `compaction under load keeps order and content`() throws {
         let directory = TemporaryDirectory()
         let (store, _) = try DurableStore.open(options(directory, segmentBytes: 32768))

@@ -8,6 +8,8 @@ import Glibc
 /// Killed at any moment, the log then has both, and the later one is the same message at the same position.
 extension DurableStore {
     private static let chunkBytes = 128 * 1024
+    /// Each moved target encodes an ``IndexPage`` again, under the lock. One message's targets are moved together.
+    private static let targetsPerCommit = 1024
 
     /// - Returns: false when the segment could not be given up now.
     func compact(_ segment: Segment, isOldest: Bool) -> Bool {
@@ -66,8 +68,8 @@ extension DurableStore {
         let batch: StoreBatch
         let chunk = OutputBuffer(capacity: DurableStore.chunkBytes * 2)
         var pieces: [Piece] = []
-        /// Queues of which the segment has removals.
-        var removedFrom: Set<UInt64> = []
+        /// The segment's removals, by queue.
+        var removals: [UInt64: [Range<UInt64>]] = [:]
         var failure: StorageError?
 
         init(store: DurableStore, segment: Segment, isOldest: Bool) {
@@ -89,6 +91,7 @@ extension DurableStore {
                     Piece(
                         type: record.type, location: record.location, start: chunk.count, count: record.payload.count))
                 chunk.append(record.payload)
+                if !isOldest { collectRemovals(record) }
                 return chunk.count < DurableStore.chunkBytes || moveChunk() && !canBeDeleted
             }
             if let failure { throw failure }
@@ -115,8 +118,15 @@ extension DurableStore {
         /// - Returns: false to stop: on failure, or because the store is being closed.
         private func moveChunk() -> Bool {
             let size = chunk.count
-            commit { () throws(StorageError) in
-                for piece in pieces { try move(piece) }
+            var rest = pieces[...]
+            while !rest.isEmpty, failure == nil {
+                commit { () throws(StorageError) in
+                    while batch.targets.count < DurableStore.targetsPerCommit, let piece = rest.popFirst() {
+                        try move(piece)
+                    }
+                }
+                // The lock is not fair: without a pause, this thread would have it again at once.
+                if !rest.isEmpty { store.pause(1) }
             }
             pieces.removeAll(keepingCapacity: true)
             chunk.removeAll()
@@ -142,8 +152,6 @@ extension DurableStore {
             case StoreRecord.message: try moveMessage(payload, piece.location)
             case StoreRecord.queue: moveQueue(payload, piece.location)
             case StoreRecord.put: try moveEntry(payload, piece.location)
-            case StoreRecord.remove, StoreRecord.drop, StoreRecord.removedState:
-                if !isOldest, payload.count >= 8 { removedFrom.insert(payload.raw(0, as: UInt64.self)) }
             case StoreRecord.delete: moveDelete(payload)
             default: break
             }
@@ -184,23 +192,50 @@ extension DurableStore {
             guard !isOldest, let record = StoreRecord.Entry(payload) else { return }
             let key = TableKey(table: record.table, bytes: Array(record.key))
             if store.index.tables[StoreIndex.partition(key)][key] == nil {
-                batch.delete(record.key, in: record.table)
+                batch.restateDelete(record.key, in: record.table)
             }
         }
 
-        /// One record for each queue that stands for all removals from it.
-        private func moveRemovals() -> Bool {
-            var rest = Array(removedFrom)[...]
-            while !rest.isEmpty, failure == nil {
-                commit { () throws(StorageError) in
-                    while batch.byteCount < DurableStore.chunkBytes, let id = rest.popFirst() {
-                        let queue = store.index.queues[id]
-                        let size = queue.map { batch.appendRemovedState(of: $0) } ?? batch.appendDrop(of: id)
-                        batch.operations.append(.control(size: size))
-                    }
+        private func collectRemovals(_ record: LogRecord) {
+            let type = record.type
+            guard type == StoreRecord.remove || type == StoreRecord.drop || type == StoreRecord.removedState,
+                record.payload.count >= 8
+            else { return }
+            let id = record.payload.raw(0, as: UInt64.self)
+            var ranges = removals.removeValue(forKey: id) ?? []
+            StoreRecord.forEachRemoval(type: type, record.payload) { range in
+                if let last = ranges.last, last.upperBound == range.lowerBound {
+                    ranges[ranges.count - 1] = last.lowerBound..<range.upperBound
+                } else {
+                    ranges.append(range)
                 }
             }
-            return failure == nil
+            removals[id] = ranges
+        }
+
+        /// Writes the segment's own removals again, condensed. A queue's other gaps may be far more than a segment holds.
+        private func moveRemovals() -> Bool {
+            var queues = removals.map { ($0.key, $0.value.sorted { $0.lowerBound < $1.lowerBound }[...]) }
+            removals = [:]
+            var position: UInt64 = 0
+            while !queues.isEmpty {
+                commit { () throws(StorageError) in
+                    // In ranges of 16 bytes. A record's head counts as three.
+                    var budget = DurableStore.chunkBytes / 16
+                    while budget > 3, case (let id, var rest)? = queues.popLast() {
+                        budget -= 3
+                        if let queue = store.index.queues[id] {
+                            batch.restate(&rest, of: queue, from: &position, budget: &budget)
+                        } else {
+                            batch.restateDrop(of: id)
+                            rest = []
+                        }
+                        if rest.isEmpty { position = 0 } else { queues.append((id, rest)) }
+                    }
+                }
+                guard failure == nil, queues.isEmpty || store.restAfter(DurableStore.chunkBytes) else { return false }
+            }
+            return true
         }
     }
 

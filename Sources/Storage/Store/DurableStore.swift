@@ -20,7 +20,8 @@ package struct StoreOptions: Sendable {
 /// message in each queue. Messages are read back with a ``StoreReader``.
 ///
 /// Commits are safe from any thread and take the store's lock once, for a time that is proportional to the batch.
-/// Compaction and snapshots have a thread of their own.
+/// Compaction and snapshots have a thread of their own. While a snapshot holds a copy of a queue, the first change of
+/// that queue also copies its array of pages (one for 64 positions) under the lock.
 ///
 /// `@unchecked Sendable`: `index` is touched under `lock`; the other properties do not change.
 package final class DurableStore: @unchecked Sendable {
@@ -189,14 +190,7 @@ package final class DurableStore: @unchecked Sendable {
 
     /// The position of the oldest message that is there at or behind `position`.
     package func firstPosition(of queue: StoredQueue, from position: UInt64 = 0) -> UInt64? {
-        lock.withLock {
-            var found: UInt64?
-            queue.entries.forEach(from: position) { at, _ in
-                found = at
-                return false
-            }
-            return found
-        }
+        lock.withLock { queue.entries.first(from: position) }
     }
 
     /// Calls `body` with each message's position and note, in order, until it returns false. No disk access; `body` is

@@ -115,20 +115,25 @@ struct QueueEntries {
 
     var first: UInt64? { count > 0 ? pages[head].start + UInt64(pages[head].live.trailingZeroBitCount) : nil }
 
-    /// Visits the ranges without a message between the first message and `end`, for the record that stands for all removals.
-    func forEachGap(upTo end: UInt64, _ body: (Range<UInt64>) -> Void) {
-        var expected = first ?? end
-        for index in head..<pages.count {
-            var rest = pages[index].live
-            while rest != 0 {
-                let slot = UInt64(rest.trailingZeroBitCount)
-                let run = UInt64((~(rest >> slot)).trailingZeroBitCount)
-                let position = pages[index].start + slot
-                if position > expected { body(expected..<position) }
-                expected = position + run
-                rest &= IndexPage.mask(from: slot + run)
-            }
+    /// The first of `positions` that has no message.
+    func firstVacant(in positions: Range<UInt64>) -> UInt64? {
+        var position = positions.lowerBound
+        for index in lowerBound(position)..<pages.count {
+            guard position < positions.upperBound, pages[index].start <= position else { break }
+            let vacant = ~pages[index].live & pages[index].mask(fromPosition: position)
+            // No overflow: the highest position is never used.
+            position = pages[index].start + UInt64(vacant.trailingZeroBitCount)
+            if vacant != 0 { break }
         }
-        if expected < end { body(expected..<end) }
+        return position < positions.upperBound ? position : nil
+    }
+
+    /// The first position from `position` on that has a message.
+    func first(from position: UInt64) -> UInt64? {
+        for index in lowerBound(position)..<pages.count {
+            let live = pages[index].live & pages[index].mask(fromPosition: position)
+            if live != 0 { return pages[index].start + UInt64(live.trailingZeroBitCount) }
+        }
+        return nil
     }
 }

@@ -15,8 +15,8 @@ package final class StoreBatch {
         case drop(StoredQueue, size: Int)
         case put(TableKey, frame: Int, size: Int)
         case delete(TableKey, size: Int)
-        /// Changes nothing in the index.
-        case control(size: Int)
+        /// A removal that compaction has written again. Changes nothing in the index.
+        case restated(size: Int)
     }
 
     struct Target {
@@ -248,23 +248,46 @@ package final class StoreBatch {
 
     // MARK: For compaction
 
-    /// A record that stands for all removals of a queue so far. Under the store's lock.
-    func appendRemovedState(of queue: StoredQueue) -> Int {
+    /// A record that stands for earlier removals from a queue. Under the store's lock.
+    /// - Parameters:
+    ///   - removals: ordered by their start. Those that the record stands for are taken off.
+    ///   - position: those below it are restated already. It is moved to where the next record continues.
+    ///   - budget: each range that is looked at takes one. The record ends when none is left.
+    func restate(
+        _ removals: inout ArraySlice<Range<UInt64>>, of queue: StoredQueue, from position: inout UInt64,
+        budget: inout Int
+    ) {
         begin(StoreRecord.removedState)
+        let first = queue.entries.first ?? queue.committed
+        position = max(position, first)
         log.buffer.append(raw: queue.id)
         log.buffer.append(raw: queue.committed)
-        log.buffer.append(raw: queue.entries.first ?? queue.committed)
-        queue.entries.forEachGap(upTo: queue.committed) { gap in
-            log.buffer.append(raw: gap.lowerBound)
-            log.buffer.append(raw: gap.upperBound)
+        log.buffer.append(raw: first)
+        while budget > 0, let removal = removals.first {
+            budget -= 1
+            // Messages may have been put at these positions since.
+            let rest = removal.clamped(to: position..<queue.committed)
+            guard let start = queue.entries.firstVacant(in: rest) else {
+                removals.removeFirst()
+                continue
+            }
+            position = queue.entries.first(from: start) ?? queue.committed
+            log.buffer.append(raw: start)
+            log.buffer.append(raw: position)
         }
-        return log.end()
+        operations.append(.restated(size: log.end()))
     }
 
-    func appendDrop(of id: UInt64) -> Int {
+    func restateDrop(of id: UInt64) {
         begin(StoreRecord.drop)
         log.buffer.append(raw: id)
-        return log.end()
+        operations.append(.restated(size: log.end()))
+    }
+
+    func restateDelete(_ key: Bytes, in table: UInt32) {
+        begin(StoreRecord.delete)
+        appendKey(key, table)
+        operations.append(.restated(size: log.end()))
     }
 
     func appendQueueCopy(_ queue: StoredQueue, metadata: Bytes) -> (frame: Int, size: Int) {

@@ -109,7 +109,9 @@ final class StoreIndex {
             case .delete(let key, let size):
                 segment.control += size
                 delete(key)
-            case .control(let size): segment.control += size
+            case .restated(let size):
+                segment.control += size
+                segment.restated += size
             }
         }
     }
