@@ -20,8 +20,6 @@ package final class Segment: @unchecked Sendable {
     var live = 0
     /// Bytes of removals and the like, which matter as long as older segments are there.
     var control = 0
-    /// The part of ``control`` that compaction has written since the store was opened. Moving it again may not shrink it.
-    var restated = 0
     /// Bytes of all records, once the segment is full; 0 before.
     var sealedSize = 0
     /// Damage was found: what is left in the file is neither moved nor deleted before all of it is dead.

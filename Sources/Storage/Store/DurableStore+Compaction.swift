@@ -68,8 +68,8 @@ extension DurableStore {
         let batch: StoreBatch
         let chunk = OutputBuffer(capacity: DurableStore.chunkBytes * 2)
         var pieces: [Piece] = []
-        /// The segment's removals, by queue.
-        var removals: [UInt64: [Range<UInt64>]] = [:]
+        /// Queues of which the segment has removals.
+        var removedFrom: Set<UInt64> = []
         var failure: StorageError?
 
         init(store: DurableStore, segment: Segment, isOldest: Bool) {
@@ -91,7 +91,6 @@ extension DurableStore {
                     Piece(
                         type: record.type, location: record.location, start: chunk.count, count: record.payload.count))
                 chunk.append(record.payload)
-                if !isOldest { collectRemovals(record) }
                 return chunk.count < DurableStore.chunkBytes || moveChunk() && !canBeDeleted
             }
             if let failure { throw failure }
@@ -152,6 +151,8 @@ extension DurableStore {
             case StoreRecord.message: try moveMessage(payload, piece.location)
             case StoreRecord.queue: moveQueue(payload, piece.location)
             case StoreRecord.put: try moveEntry(payload, piece.location)
+            case StoreRecord.remove, StoreRecord.drop, StoreRecord.removedState:
+                if !isOldest, payload.count >= 8 { removedFrom.insert(payload.raw(0, as: UInt64.self)) }
             case StoreRecord.delete: moveDelete(payload)
             default: break
             }
@@ -192,48 +193,27 @@ extension DurableStore {
             guard !isOldest, let record = StoreRecord.Entry(payload) else { return }
             let key = TableKey(table: record.table, bytes: Array(record.key))
             if store.index.tables[StoreIndex.partition(key)][key] == nil {
-                batch.restateDelete(record.key, in: record.table)
+                batch.delete(record.key, in: record.table)
             }
         }
 
-        private func collectRemovals(_ record: LogRecord) {
-            let type = record.type
-            guard type == StoreRecord.remove || type == StoreRecord.drop || type == StoreRecord.removedState,
-                record.payload.count >= 8
-            else { return }
-            let id = record.payload.raw(0, as: UInt64.self)
-            var ranges = removals.removeValue(forKey: id) ?? []
-            StoreRecord.forEachRemoval(type: type, record.payload) { range in
-                if let last = ranges.last, last.upperBound == range.lowerBound {
-                    ranges[ranges.count - 1] = last.lowerBound..<range.upperBound
-                } else {
-                    ranges.append(range)
-                }
-            }
-            removals[id] = ranges
-        }
-
-        /// Writes the segment's own removals again, condensed. A queue's other gaps may be far more than a segment holds.
+        /// Writes records that stand for all removals from these queues. A sender that lags behind others leaves millions of
+        /// gaps, so a queue may need many records.
         private func moveRemovals() -> Bool {
-            var queues = removals.map { ($0.key, $0.value.sorted { $0.lowerBound < $1.lowerBound }[...]) }
-            removals = [:]
+            var rest = Array(removedFrom)
             var position: UInt64 = 0
-            while !queues.isEmpty {
+            while !rest.isEmpty {
                 commit { () throws(StorageError) in
-                    // In ranges of 16 bytes. A record's head counts as three.
-                    var budget = DurableStore.chunkBytes / 16
-                    while budget > 3, case (let id, var rest)? = queues.popLast() {
-                        budget -= 3
-                        if let queue = store.index.queues[id] {
-                            batch.restate(&rest, of: queue, from: &position, budget: &budget)
-                        } else {
-                            batch.restateDrop(of: id)
-                            rest = []
-                        }
-                        if rest.isEmpty { position = 0 } else { queues.append((id, rest)) }
+                    while batch.byteCount < DurableStore.chunkBytes, let id = rest.last {
+                        let (size, next) =
+                            store.index.queues[id].map { batch.appendRemovedState(of: $0, from: position) }
+                            ?? (batch.appendDrop(of: id), nil)
+                        batch.operations.append(.control(size: size))
+                        position = next ?? 0
+                        if next == nil { rest.removeLast() }
                     }
                 }
-                guard failure == nil, queues.isEmpty || store.restAfter(DurableStore.chunkBytes) else { return false }
+                guard failure == nil, rest.isEmpty || store.restAfter(DurableStore.chunkBytes) else { return false }
             }
             return true
         }

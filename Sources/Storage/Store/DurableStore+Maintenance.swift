@@ -130,44 +130,41 @@ extension StoreIndex {
     ///   - bound: segments of this number and above are not looked at.
     func nextVictim(segmentBytes: Int, room: Int?, below bound: UInt32) -> (segment: Segment, isOldest: Bool)? {
         let share = room == nil ? 4 : 8
-        guard case let oldest?? = segments.first(where: { $0 != nil }) else { return nil }
-        /// What is written again for certain.
-        func kept(_ segment: Segment) -> Int { segment.live + (segment === oldest ? 0 : segment.restated) }
-        func fits(_ segment: Segment) -> Bool { Self.fits(kept(segment) + condensed(segment), room) }
+        var oldest: Segment?
         var total = 0
         var needed = 0
         var best: Segment?
         for case let segment? in segments {
+            if oldest == nil { oldest = segment }
             guard segment.sealedSize > 0, segment.number < bound else { continue }
             total += segment.sealedSize
             needed += segment.live
             if segment === oldest {
                 let isSparse = !segment.isDamaged && segment.live * share < segment.sealedSize
-                if segment.live == 0 || isSparse && fits(segment) { return (segment, true) }
-            } else if !segment.isDamaged, (kept(segment) + condensed(segment)) * share < segment.sealedSize,
-                fits(segment)
+                if segment.live == 0 || isSparse && fits(segment, room) { return (segment, true) }
+            } else if !segment.isDamaged, (segment.live + condensed(segment)) * share < segment.sealedSize,
+                fits(segment, room)
             {
                 return (segment, false)
             }
-            if !segment.isDamaged, kept(segment) * 4 < segment.sealedSize * 3,
-                best.map({ kept($0) > kept(segment) }) ?? true
+            if !segment.isDamaged, segment.live * 4 < segment.sealedSize * 3,
+                best.map({ $0.live > segment.live }) ?? true
             {
                 best = segment
             }
         }
-        if room != nil { return best.flatMap { fits($0) ? ($0, $0 === oldest) : nil } }
+        guard let best else { return nil }
+        if room != nil { return fits(best, room) ? (best, best === oldest) : nil }
         // Removals alone may hold much more than what is needed: then the log is rewritten from the oldest on.
-        let victim = best ?? oldest
-        guard total > 2 * needed + 8 * segmentBytes, victim.sealedSize > 0, !victim.isDamaged else { return nil }
-        return (victim, victim === oldest)
+        return total > 2 * needed + 8 * segmentBytes ? (best, best === oldest) : nil
     }
 
     /// Whether a disk that is full has room for what is needed of a segment: it is written once more before the rest is given up. Copies that
     /// can't be written are in nobody's reach: who wants to read them waits.
-    private static func fits(_ bytes: Int, _ room: Int?) -> Bool { room.map { bytes * 5 / 4 < $0 } ?? true }
-
-    /// A guess at what is left of a segment's removals when they are condensed for the first time.
-    private func condensed(_ segment: Segment) -> Int {
-        min(segment.control - segment.restated, segment.sealedSize / 2) / 4
+    private func fits(_ segment: Segment, _ room: Int?) -> Bool {
+        room.map { (segment.live + condensed(segment)) * 5 / 4 < $0 } ?? true
     }
+
+    /// A guess at what is left of a segment's removals: one record for a queue at most, or what there is.
+    private func condensed(_ segment: Segment) -> Int { min(segment.control, segment.sealedSize / 2) / 4 }
 }

@@ -15,8 +15,8 @@ package final class StoreBatch {
         case drop(StoredQueue, size: Int)
         case put(TableKey, frame: Int, size: Int)
         case delete(TableKey, size: Int)
-        /// A removal that compaction has written again. Changes nothing in the index.
-        case restated(size: Int)
+        /// Changes nothing in the index.
+        case control(size: Int)
     }
 
     struct Target {
@@ -27,6 +27,7 @@ package final class StoreBatch {
 
     /// More than producers gather by far: they commit before.
     private static let mostBytes = 1 << 30
+    private static let maxGapsPerRecord = 8192
 
     let log = LogBatch()
     var operations: ContiguousArray<Operation> = []
@@ -248,46 +249,32 @@ package final class StoreBatch {
 
     // MARK: For compaction
 
-    /// A record that stands for earlier removals from a queue. Under the store's lock.
-    /// - Parameters:
-    ///   - removals: ordered by their start. Those that the record stands for are taken off.
-    ///   - position: those below it are restated already. It is moved to where the next record continues.
-    ///   - budget: each range that is looked at takes one. The record ends when none is left.
-    func restate(
-        _ removals: inout ArraySlice<Range<UInt64>>, of queue: StoredQueue, from position: inout UInt64,
-        budget: inout Int
-    ) {
+    /// A record that stands for a queue's removals so far, with a bounded number of the gaps from `start` on. Under the
+    /// store's lock.
+    /// - Returns: its size, and where the next record has to start; nil if it has the last gap.
+    func appendRemovedState(of queue: StoredQueue, from start: UInt64) -> (size: Int, next: UInt64?) {
+        let end = queue.committed
+        let first = queue.entries.first ?? end
         begin(StoreRecord.removedState)
-        let first = queue.entries.first ?? queue.committed
-        position = max(position, first)
         log.buffer.append(raw: queue.id)
-        log.buffer.append(raw: queue.committed)
+        log.buffer.append(raw: end)
         log.buffer.append(raw: first)
-        while budget > 0, let removal = removals.first {
-            budget -= 1
-            // Messages may have been put at these positions since.
-            let rest = removal.clamped(to: position..<queue.committed)
-            guard let start = queue.entries.firstVacant(in: rest) else {
-                removals.removeFirst()
-                continue
+        var position = max(start, first)
+        for _ in 0..<Self.maxGapsPerRecord {
+            guard position < end, let gap = queue.entries.firstVacant(in: position..<end) else {
+                return (log.end(), nil)
             }
-            position = queue.entries.first(from: start) ?? queue.committed
-            log.buffer.append(raw: start)
+            position = queue.entries.first(from: gap) ?? end
+            log.buffer.append(raw: gap)
             log.buffer.append(raw: position)
         }
-        operations.append(.restated(size: log.end()))
+        return (log.end(), position)
     }
 
-    func restateDrop(of id: UInt64) {
+    func appendDrop(of id: UInt64) -> Int {
         begin(StoreRecord.drop)
         log.buffer.append(raw: id)
-        operations.append(.restated(size: log.end()))
-    }
-
-    func restateDelete(_ key: Bytes, in table: UInt32) {
-        begin(StoreRecord.delete)
-        appendKey(key, table)
-        operations.append(.restated(size: log.end()))
+        return log.end()
     }
 
     func appendQueueCopy(_ queue: StoredQueue, metadata: Bytes) -> (frame: Int, size: Int) {

@@ -109,9 +109,7 @@ final class StoreIndex {
             case .delete(let key, let size):
                 segment.control += size
                 delete(key)
-            case .restated(let size):
-                segment.control += size
-                segment.restated += size
+            case .control(let size): segment.control += size
             }
         }
     }

@@ -11,16 +11,6 @@ enum StoreRecord {
     static let put: UInt8 = 6
     static let delete: UInt8 = 7
 
-    /// Visits the positions that a `remove`, `drop` or `removedState` record removes from its queue.
-    static func forEachRemoval(type: UInt8, _ payload: Bytes, _ body: (Range<UInt64>) -> Void) {
-        guard type != drop, payload.count >= 24 else { return body(0..<UInt64.max) }
-        if type == removedState { body(0..<payload.raw(16, as: UInt64.self)) }
-        for at in stride(from: type == remove ? 8 : 24, through: payload.count - 16, by: 16) {
-            let (from, to) = (payload.raw(at, as: UInt64.self), payload.raw(at + 8, as: UInt64.self))
-            if from < to { body(from..<to) }
-        }
-    }
-
     /// A message: body and targets.
     struct Message {
         static let prefixBytes = 16
