@@ -174,8 +174,12 @@ package final class HTTPTransfer {
     /// times over the life of the handle, and so fail every sixth such request without repeating it.
     /// - Returns: whether the request runs again.
     private func restartIfOutOfRepeats(_ code: CURLcode) -> Bool {
-        guard code == CURLE_SEND_ERROR, !wasRestarted, let pool, String(cString: errorText).hasPrefix("Connection died")
-        else { return false }
+        guard code == CURLE_SEND_ERROR || code == CURLE_RECV_ERROR, !wasRestarted, let pool else { return false }
+        var connects = 0
+        var headerBytes = 0
+        sluice_curl_get_long(easy, CURLINFO_NUM_CONNECTS, &connects)
+        sluice_curl_get_long(easy, CURLINFO_HEADER_SIZE, &headerBytes)
+        guard connects == 0, headerBytes == 0 else { return false }
         wasRestarted = true
         upload.offset = 0
         pool.remove(easy)
