@@ -26,6 +26,8 @@ final class SimulatedNode {
     var isMember = false
     /// A recovery has left it out, so it has no copy of the cluster's data until it joins again.
     var isLeftOut = false
+    /// The running `cluster join` commands that name it.
+    var joinsAsTarget = 0
     /// The load balancer sends it new clients.
     var isBalanced = false {
         didSet { if !isBalanced { world.voters.release(self) } }

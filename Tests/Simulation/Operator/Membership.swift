@@ -38,6 +38,8 @@ struct Membership {
                 guard let target = world.pick(world.nodes.filter { $0.isBalanced && $0 !== node }) else {
                     throw ControlError(.unreachable, "no node serves")
                 }
+                target.joinsAsTarget += 1
+                defer { target.joinsAsTarget -= 1 }
                 try console.run(ClusterOperations.join, .init(node: target.name), on: node)
             }
             guard isInCluster(node) else {

@@ -123,7 +123,8 @@ final class Operator {
                     cores.allSatisfy({ status.problem(of: $0) == nil && ($0 === node || !$0.disk.hasDamage) })
                 else { return }
             }
-            try replaceLost(node)
+            // An empty node is a cluster of its own, which a join that names it would enter.
+            if node.joinsAsTarget == 0 { try replaceLost(node) }
         }
     }
 
