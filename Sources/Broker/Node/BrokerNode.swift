@@ -212,7 +212,8 @@ package final class BrokerNode: @unchecked Sendable {
             shard.sessions.dropQueuesInMemory()
             shard.rules.handOver()
         }
-        core.queues.handOver(milliseconds: 3000, isFinal: true)
+        core.queues.beginHandOver()
+        core.queues.awaitHandOver(milliseconds: 3000)
         sessionLog?.handOver()
     }
 

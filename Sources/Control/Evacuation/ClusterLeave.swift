@@ -38,6 +38,9 @@ struct ClusterLeave {
             let isMember = cluster.hasOthers && cluster.exclusion == nil && cluster.identity.joining.isEmpty
             defer { if isMember { cluster.endLeave() } }
             if isMember { try cluster.beginLeave() }
+            let queues = plane.rules.active.runtime.queues
+            queues.beginHandOver()
+            defer { queues.endHandOver() }
             notes = prepare(wasDiscovering: wasDiscovering)
             if isMember {
                 hasCopiedArchives = try handOver()

@@ -19,7 +19,7 @@ struct DataHandover {
 
     /// Moves rows and leases to the session log, and waits for its commits and for the retained messages.
     func handOverReplicatedData() throws(MetaFailure) {
-        plane.rules.active.runtime.queues.handOver(milliseconds: Self.timeout, isFinal: false)
+        plane.rules.active.runtime.queues.awaitHandOver(milliseconds: Self.timeout)
         guard wait(for: { !node.hasUnroutedMessages }) else {
             throw refusal("has messages that it has not routed yet", next: "try again later")
         }

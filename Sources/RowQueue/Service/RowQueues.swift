@@ -119,16 +119,15 @@ package final class RowQueues: @unchecked Sendable {
         return min(delay, deadLetters.enforceLimitsIfDue())
     }
 
+    /// The node gives its leases to other cores and gets no new ones, until a matching ``endHandOver()``.
+    package func beginHandOver() { state.withLock { $0.handOvers += 1 } }
+    package func endHandOver() { state.withLock { $0.handOvers -= 1 } }
+
     /// Waits until other cores have this node's leases, and the shared log its local rows, as far as that is possible. Blocks.
-    /// - Parameter isFinal: the node is about to stop, and takes no lease again.
-    package func handOver(milliseconds: Int64, isFinal: Bool) {
+    package func awaitHandOver(milliseconds: Int64) {
         guard shared.conditions.contains(.hasPeers) else { return }
         // A pass may be under way that does not know of it.
-        let first = state.withLock { state in
-            state.handOvers += 1
-            return state.passes + 2
-        }
-        defer { if !isFinal { state.withLock { $0.handOvers -= 1 } } }
+        let first = state.withLock { $0.passes + 2 }
         let deadline = runtime.now + milliseconds
         while runtime.now < deadline, shared.conditions.contains(.served),
             state.withLock({ $0.isOpen && !$0.isClosed && ($0.passes < first || $0.summary.hasWorkToHandOver) })
