@@ -37,7 +37,7 @@ import Testing
                 queue.isDelivering = !holders.allSatisfy(unreachable.contains)
                 queue.failing = refused.intersection(holders)
                 queue.needsOneSender = hasUndividedRows && Set(holders).count > 1
-                switch planner.plan(queue, draining: draining, now: now) {
+                switch planner.plan(queue, sparing: draining, now: now) {
                 case .place(let targets): holders = zip(targets, holders).map { $0 ?? $1 }
                 case .divide(let targets):
                     #expect(Set(holders) == [targets[0]])

@@ -160,11 +160,12 @@ package struct WorkerSettings: Sendable {
 
     var senderPolicy: SenderPolicy {
         // One request that hangs must not stop a sender.
-        let most = slotRule == nil || !replicates ? 1 : max(1, min(inflightWindow, poolSize ?? .max) / 2)
-        if case .fixed(let count) = senders { return SenderPolicy(maxSenders: min(count, most)) }
-        // Shares of a rate limit are fixed, so it is divided only if one core may not reach it.
-        let needed = min(Double(SenderCount.limit), ((rateLimit?.perSecond ?? .infinity) / 5000).rounded(.up))
-        return SenderPolicy(maxSenders: min(max(1, Int(needed)), most), minBacklog: max(1000, 4 * batch.maxMessages))
+        var most =
+            slotRule == nil || !replicates ? 1 : min(SenderCount.limit, min(inflightWindow, poolSize ?? .max) / 2)
+        // Senders do not space their requests between them, so a rate limit is divided only if one core may not reach it.
+        if let rate = rateLimit?.perSecond { most = Int(min(Double(most), (rate / 5000).rounded(.up))) }
+        if case .fixed(let count) = senders { return SenderPolicy(maxSenders: max(1, min(count, most))) }
+        return SenderPolicy(maxSenders: max(1, most), minBacklog: max(1000, 4 * batch.maxMessages))
     }
 
     /// The settings of a sender that has only those rows.

@@ -207,8 +207,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         let end = handover.quiesce(for: orders, running: version, isConnected: reporter.connection == .connected, now)
         guard run.runningWrites == 0 && !run.isSettling || now >= end else { return min(end, run.router.nextWake) }
         // Idle connections would count against the pool of the next senders.
-        let sharesPool =
-            run.lease.hasShared && version.settings.poolSize != nil && version.settings.senders != .fixed(1)
+        let sharesPool = run.lease.hasShared && version.settings.poolSize != nil
         if run.runningWrites > 0 || sharesPool { connection.close() }
         let carried = run.end()
         pacer = run.scheduler.window.pacer

@@ -49,7 +49,7 @@ package struct SessionLogState: OptionSet, Sendable {
         let all: [(SharedRowLog.Conditions, Bool)] = [
             (.replicated, contains(.replicated)), (.hasPeers, contains(.hasPeers)), (.served, contains(.served)),
             (.refusing, refusesWrites), (.behind, contains(.behind)), (.overfull, contains(.overfull)),
-            (.knowsPartitions, contains(.knowsPartitions)),
+            (.knowsPartitions, contains(.knowsPartitions)), (.catchingUp, contains(.catchingUp)),
         ]
         return all.reduce([]) { $1.1 ? $0.union($1.0) : $0 }
     }

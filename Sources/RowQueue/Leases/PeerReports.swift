@@ -31,6 +31,8 @@ struct QueueReport: Equatable {
     var removed: [String: Int] = [:]
     /// The same for the node's own log.
     var ownRemoved: [String: Int] = [:]
+    /// See ``SharedRowLog/Conditions/catchingUp``. A report of version 0.3 lacks it.
+    var isCatchingUp = false
 
     func append(to buffer: OutputBuffer) {
         for flag in [isReady, isLeading, isDraining] { buffer.append(flag: flag) }
@@ -52,6 +54,7 @@ struct QueueReport: Equatable {
                 buffer.append(littleEndian: rows)
             }
         }
+        buffer.append(flag: isCatchingUp)
     }
 }
 
@@ -64,6 +67,7 @@ extension QueueReport {
         for counts in [\Self.removed, \.ownRemoved] {
             self[keyPath: counts] = Dictionary(input.list { ($0.text(), $0.integer(Int.self)) }) { $1 }
         }
+        if !input.isAtEnd { isCatchingUp = input.flag() }
     }
 
     private static func queue(_ input: inout StoredReader) -> Queue {
@@ -87,6 +91,8 @@ struct PeerReports {
     /// A node counts as down after this silence. It exceeds the time for which a node that is cut off takes itself to be served.
     static let timeout: Int64 = 2000
     private static let heartbeatInterval: Int64 = 500
+    /// A node that has not been able to report for so long may count as down.
+    static let maxPause = timeout - heartbeatInterval
     private static let repeatInterval: Int64 = 5000
     private static let format: UInt8 = 1
 

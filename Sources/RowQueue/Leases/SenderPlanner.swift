@@ -76,12 +76,13 @@ package struct SenderPlanner {
 
     package init() {}
 
-    package mutating func plan(_ queue: Queue, draining: Set<String>, now: Int64) -> Plan {
+    /// - Parameter spared: the cores that should hold no partition.
+    package mutating func plan(_ queue: Queue, sparing spared: Set<String>, now: Int64) -> Plan {
         measure(queue, now)
         noteObstacles(queue, now)
         let leases = queue.leases
         let candidates = leases[0].candidates
-        let usable = candidates.filter { !draining.contains($0) && avoided[$0]?.end ?? now <= now }
+        let usable = candidates.filter { !spared.contains($0) && avoided[$0]?.end ?? now <= now }
         let wanted = wantsSeveral(queue, now) ? min(queue.policy.maxSenders, usable.count) : 1
         guard leases.count > 1 || wanted > 1 else { return .place([nil]) }
         let holders = leases.map { $0.successor ?? $0.holder }

@@ -29,6 +29,8 @@ package final class SharedRowLog: RowLog {
         package static let overfull = Conditions(rawValue: 1 << 5)
         /// All nodes understand ``ControlRecord/divide(key:epoch:among:)``.
         package static let knowsPartitions = Conditions(rawValue: 1 << 6)
+        /// This core's copy has not caught up with the leader's since it started or joined.
+        package static let catchingUp = Conditions(rawValue: 1 << 7)
     }
 
     /// What has happened since the queues' thread last asked.

@@ -46,6 +46,8 @@ package final class QueueLease: @unchecked Sendable {
     private let queue: ActionQueue
     private let revoked = Atomic(false)
     private let handedOver = Atomic(false)
+    /// In monotonic milliseconds.
+    private let expiry = Atomic(Int64.max)
     private let released = Atomic(false)
 
     init(_ sources: Sources, of queue: ActionQueue) {
@@ -62,7 +64,19 @@ package final class QueueLease: @unchecked Sendable {
     package var hasShared: Bool { sources.shared != nil }
 
     /// The holder is to start no more requests, and to release it.
-    package var isRevoked: Bool { revoked.load(ordering: .acquiring) }
+    package var isRevoked: Bool {
+        if case let end = expiry.load(ordering: .relaxed), end != .max, queue.logs.runtime.now > end {
+            revoked.store(true, ordering: .releasing)
+        }
+        return revoked.load(ordering: .acquiring)
+    }
+
+    /// A node that was frozen may have lost its rows to another core, and must find out before it sends any.
+    /// - Parameter end: in monotonic milliseconds. It is revoked then, unless it is renewed.
+    func renew(until end: Int64) {
+        if isRevoked { queue.reader?.wake() } else { expiry.store(end, ordering: .relaxed) }
+    }
+
     var isReleased: Bool { released.load(ordering: .acquiring) }
 
     /// The holder may call it too, to begin again with all rows that its logs have.

@@ -28,6 +28,7 @@ struct LeaseManager {
     mutating func step(_ contents: LogContents, in cluster: Cluster, now: Int64) {
         let cores = cluster.reports.filter(\.value.isReady).sorted { $0.key < $1.key }
         let draining = Set(cores.filter(\.value.isDraining).map(\.key))
+        let spared = draining.union(cores.filter(\.value.isCatchingUp).map(\.key))
         let knownUnable = exchange(&unableSince, with: [:])
         let knownSenders = exchange(&senders, with: [:])
         divisions = divisions.filter { now - $0.value.at < Self.divisionTimeout }
@@ -42,7 +43,7 @@ struct LeaseManager {
             if cluster.queues[stream]?.followsLeader == true { leases[0].pinnedTo = cluster.leader }
             if let queue = divisible(leases, stream, contents.streams[entry.key] ?? [], cluster) {
                 senders[entry.key] = knownSenders[entry.key]
-                switch senders[entry.key, default: SenderPlanner()].plan(queue, draining: draining, now: now) {
+                switch senders[entry.key, default: SenderPlanner()].plan(queue, sparing: spared, now: now) {
                 case .place(let cores): for (index, core) in cores.enumerated() { leases[index].pinnedTo = core }
                 case .divide(let cores):
                     divide(entry, among: cores, batch, now)

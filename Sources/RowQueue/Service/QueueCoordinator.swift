@@ -169,6 +169,7 @@ final class QueueCoordinator {
         var report = QueueReport(isLeading: shared.isLeading, isDraining: isDraining)
         report.ownRemoved = registry.contents.parkedRows(in: logs.local)
         guard logs.shared.conditions.contains(.hasPeers) || shared.hasData else { return report }
+        report.isCatchingUp = logs.shared.conditions.contains(.catchingUp)
         report.isReady =
             shared.isReadable && logs.shared.conditions.contains(.served) && logs.shared.mayHoldLease
             && !supervisors.contains { $0.lease?.scanner.isUnreadable == true }

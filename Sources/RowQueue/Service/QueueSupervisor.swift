@@ -65,6 +65,8 @@ final class QueueSupervisor {
             let offered = QueueLease(wanted, of: queue)
             if reader.accept(offered) { lease = offered }
         }
+        let isContested = sharedKey != nil && queue.logs.shared.conditions.isSuperset(of: [.replicated, .hasPeers])
+        lease?.renew(until: isContested ? now + PeerReports.maxPause : .max)
         if lease != nil || wanted.shared == nil || reader?.isSending != true { checkIn = nil }
         passOnLeases(binding, shared)
         if !isMovable || lease?.hasLocal == true || mover?.isFinished == true { mover = nil }
@@ -109,7 +111,8 @@ final class QueueSupervisor {
         guard let reader, reader.isSending, !queue.isRemoved else { return [] }
         let view = queue.view
         let health = reader.health
-        let own = QueueAlarm.all(for: health, of: reader.sinkID)
+        let isDivided = view.senders.count > 1
+        let own = QueueAlarm.all(for: health, of: reader.sinkID, on: isDivided ? node : nil)
         let remote = view.senders.flatMap { sender in
             view.health[sender].map { QueueAlarm.all(for: $0, of: reader.sinkID, on: sender) } ?? []
         }
@@ -119,8 +122,11 @@ final class QueueSupervisor {
                 connection == .connecting
                 ? known : (sharedKey == nil ? remote : own).first { $0.kind == QueueAlarm.downKind }
         }
-        var kinds: Set<String> = []
-        return (own + remote + (outage.map { [$0] } ?? [])).filter { kinds.insert($0.kind).inserted }
+        return Dictionary(grouping: own + remote + (outage.map { [$0] } ?? []), by: \.kind).map { kind, alarms in
+            // Each sender counts only its own rows.
+            let messages = isDivided ? Set(alarms.map(\.message)).sorted() : [alarms[0].message]
+            return QueueAlarm(kind: kind, sink: reader.sinkID, message: messages.joined(separator: "; "))
+        }
     }
 
     private func access(_ binding: ActionQueue.Binding, _ shared: SharedQueues) -> Access {

@@ -241,6 +241,24 @@ def test_the_batches_of_a_killed_sender_keep_their_ids(nodes, webhook, part):
     assert action.senders() == CORES
 
 
+def test_a_sender_that_was_frozen_sends_none_of_the_rows_that_it_has_lost(nodes, webhook):
+    action = webhook(pool_size=6).wait_for_senders(3)
+    victim = next(node for node in nodes if node is not log_leader(nodes))
+
+    def requests_of_victim() -> int:
+        return sum(sender(request) == label(victim) for request in list(action.receiver.seen))
+
+    stall_one_sender(action, victim, "hang")
+    wait_for(lambda: requests_of_victim() == 2, what="its share of the pool")
+    with victim.stopped():
+        action.answer = lambda request: None
+        action.receiver.release()
+        action.wait_for_rows(len(action.published))
+    wait_for_nodes(nodes, 3)
+    action.wait_for_senders(3).check_delivery()
+    assert requests_of_victim() == 2
+
+
 def test_a_drained_sender_passes_its_rows_on(nodes, webhook):
     action = webhook(batch={"max_messages": 7}).wait_for_senders(3)
     victim = nodes[2]
@@ -319,14 +337,16 @@ def test_the_dead_letters_of_all_senders_are_replayed_from_one_node(nodes, webho
     wait_for(lambda: counts() == {0}, what=counts)
 
 
-def test_the_senders_share_the_rate_limit(webhook):
-    action = webhook(rate_limit="60/s").wait_for_senders(3)
+def test_a_rate_limit_is_divided_only_if_one_core_may_not_reach_it(webhook):
+    action = webhook(rate_limit="10000/s").wait_for_senders(2)
+    action.edit(rate_limit="60/s")
+    action.wait_for_senders(1)
     began = time.monotonic()
     action.publish(make_rows(range(4)))
     action.wait_for_rows(len(action.published))
-    # A slow machine only raises this bound. Each sender's first request waits for nothing, and it may catch up by one.
-    assert len(action.receiver.seen) <= 60 * (time.monotonic() - began) + 2 * len(CORES)
-    assert action.senders() == CORES
+    # A slow machine only raises this bound. The first request waits for nothing, and it may catch up by one.
+    assert len(action.receiver.seen) <= 60 * (time.monotonic() - began) + 2
+    assert len(action.senders()) == 1
 
 
 def test_the_senders_share_the_pool(webhook):
