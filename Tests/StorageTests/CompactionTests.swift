@@ -143,7 +143,7 @@ import Testing
         }
     }
 
-    @Test func `many gaps are condensed into records of bounded size`() throws {
+    @Test func `more gaps than a segment holds are condensed into bounded records, and compaction ends`() throws {
         let directory = TemporaryDirectory()
         let options = options(directory, segmentBytes: 400_000)
         let gaps: UInt64 = 50_000
@@ -166,6 +166,11 @@ import Testing
             try store.log.waitForWriter()
             // The removals fill five segments, and the gaps two.
             Self.wait { files.trace[calls...].contains("remove") }
+            Self.wait {
+                let before = directory.logs
+                usleep(100_000)
+                return directory.logs == before
+            }
         }
         let sizes = Self.removedStateSizes(directory)
         #expect(sizes.count > 1 && sizes.allSatisfy { $0 <= 24 + 128 * 1024 })

@@ -202,18 +202,34 @@ extension DurableStore {
         private func moveRemovals() -> Bool {
             var rest = Array(removedFrom)
             var position: UInt64 = 0
+            var bytes = 0
+            var condensed: [StoredQueue] = []
+            let active = store.lock.withLock { store.index.segments.last??.number } ?? 0
             while !rest.isEmpty {
                 commit { () throws(StorageError) in
                     while batch.byteCount < DurableStore.chunkBytes, let id = rest.last {
-                        let (size, next) =
-                            store.index.queues[id].map { batch.appendRemovedState(of: $0, from: position) }
-                            ?? (batch.appendDrop(of: id), nil)
-                        batch.operations.append(.control(size: size))
+                        let queue = store.index.queues[id]
+                        var next: UInt64?
+                        if segment.number >= queue?.condensedBelow ?? 0 {
+                            let record =
+                                queue.map { batch.appendRemovedState(of: $0, from: position) }
+                                ?? (size: batch.appendDrop(of: id), next: nil)
+                            batch.operations.append(.control(size: record.size))
+                            bytes += record.size
+                            next = record.next
+                            if next == nil, let queue { condensed.append(queue) }
+                        }
                         position = next ?? 0
                         if next == nil { rest.removeLast() }
                     }
                 }
                 guard failure == nil, rest.isEmpty || store.restAfter(DurableStore.chunkBytes) else { return false }
+            }
+            store.lock.withLock {
+                for queue in condensed { queue.condensedBelow = active }
+                if bytes > max(store.options.log.segmentBytes / 4, store.largeCondensation?.bytes ?? 0) {
+                    store.largeCondensation = (active, bytes)
+                }
             }
             return true
         }

@@ -33,7 +33,7 @@ extension DurableStore {
                     if let (segment, isOldest) = index.nextVictim(
                         segmentBytes: options.log.segmentBytes,
                         room: isDiskFull ? max(0, files.freeBytes(options.log.directory)) : nil,
-                        below: isDiskFull ? .max : victimBound)
+                        below: isDiskFull ? .max : min(victimBound, condensationBound))
                     {
                         return .compact(segment, isOldest: isOldest)
                     }
@@ -52,6 +52,15 @@ extension DurableStore {
         guard snapshotSegment > 0, options.snapshotEveryBytes > 0 else { return .max }
         let size = index.segments.reduce(0) { $0 + ($1?.sealedSize ?? 0) }
         return size > 2 * options.snapshotEveryBytes ? snapshotSegment : .max
+    }
+
+    /// Segments that are full of condensed removals look empty, and compacting them writes the same again. So they are left
+    /// alone until the WAL has grown by several times their size. Under the lock.
+    private var condensationBound: UInt32 {
+        guard let (first, bytes) = largeCondensation else { return .max }
+        let size = index.segments.reduce(0) { $0 + ($1?.number ?? 0 >= first ? $1?.sealedSize ?? 0 : 0) }
+        if size > 4 * bytes { largeCondensation = nil }
+        return size > 4 * bytes ? .max : first
     }
 
     /// Waits, or until the store is to be closed.

@@ -38,6 +38,8 @@ package final class DurableStore: @unchecked Sendable {
     var sealedSinceSnapshot = 0
     /// The segment at which reading begins behind the snapshot that is there; 0 without one.
     var snapshotSegment: UInt32 = 0
+    /// The first segment and the size of the latest condensed removals that fill much of a segment.
+    var largeCondensation: (segment: UInt32, bytes: Int)?
     private var maintenance: NamedThread?
 
     private init(options: StoreOptions, files: any FileOperations, log: SegmentLog, index: StoreIndex) {

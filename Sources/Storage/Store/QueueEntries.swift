@@ -99,7 +99,7 @@ struct QueueEntries {
             hollow -= 1
         }
         assert(hollow >= 0 && (head == pages.count) == (count == 0), "The counts agree with the pages.")
-        // Each pass over all pages is paid for by as many that have become empty.
+        // A scan of all pages is amortised over as many that have become empty.
         guard head + hollow > pages.count / 2 else { return }
         if count == 0 { pages = [] } else { pages.removeAll { $0.isEmpty } }
         (head, hollow) = (0, 0)

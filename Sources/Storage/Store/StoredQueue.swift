@@ -17,6 +17,8 @@ package final class StoredQueue: @unchecked Sendable {
     var committed: UInt64 = 0
     /// Compaction has moved no message from this position on. Any that the store had when it was opened may have been moved.
     var movedEnd: UInt64 = 0
+    /// Compaction has written all its removals again that segments below this number have.
+    var condensedBelow: UInt32 = 0
     /// Where its own record lies. Zero: nowhere (yet).
     var record = LogLocation(rawValue: 0)
     var recordSize = 0
