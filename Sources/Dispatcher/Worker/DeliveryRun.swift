@@ -136,7 +136,7 @@ final class DeliveryRun {
 
     /// The next batch to write.
     func nextBatch(_ now: Int64) -> SinkBatch? {
-        if let saved = saver?.next(now) { return saved.batch }
+        if let saver, !lease.isExpired, let saved = saver.next(now) { return saved.batch }
         guard !limits.isExpiring, !router.isFull else { return nil }
         while let delivery = scheduler.next(now) {
             if saver?.save(delivery) ?? true { return delivery.batch }
@@ -175,9 +175,10 @@ final class DeliveryRun {
     func finishRound(_ now: Int64, canSend: Bool) -> Int64 {
         if backlog.advance() { return now }
         if let request = backlog.nextRead(isUrgent: limits.awaitsExpiredRows) { feed.request(request) }
+        let nextSave = saver.map { lease.isExpired ? .max : $0.retryAt } ?? .max
         // While it is blocked, new rows do not wake the worker.
         let start = min(
-            scheduler.nextStart(now), ledger.rows > 0 ? scheduler.blockEnd(now) : .max, saver?.retryAt ?? .max)
+            scheduler.nextStart(now), ledger.rows > 0 ? scheduler.blockEnd(now) : .max, nextSave)
         return min(canSend ? start : .max, limits.nextWake, backlog.nextWake, router.nextWake)
     }
 

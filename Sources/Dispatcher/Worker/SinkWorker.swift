@@ -138,7 +138,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         run.take(&round, clock: clock)
         if !wasCaughtUp, run.backlog.isCaughtUp { inbox.withBuffer { $0.endCatchUp(takenBytes: run.ledger.bytes) } }
         // After the rows have been taken, since a pause applies to all rows that follow it in the log.
-        run.scheduler.isPaused = control.queue.isPaused && goal != .flush(ignoresPause: true)
+        run.scheduler.isPaused = control.queue.isPaused && goal != .flush(ignoresPause: true) || run.lease.isExpired
         if goal != .deliver { run.scheduler.destinations.flush(now) }
         run.scheduler.destinations.isUrgent = orders.isUrgent
         run.settle()
@@ -205,7 +205,10 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         takeDrops(for: run, now)
         run.settle()
         let end = handover.quiesce(for: orders, running: version, isConnected: reporter.connection == .connected, now)
-        guard run.runningWrites == 0 && !run.isSettling || now >= end else { return min(end, run.router.nextWake) }
+        // Another core may be sending the rows of an expired lease.
+        guard run.runningWrites == 0 && !run.isSettling || now >= end || run.lease.isExpired else {
+            return min(end, run.router.nextWake)
+        }
         // Idle connections would count against the pool of the next senders.
         let sharesPool = run.lease.hasShared && version.settings.poolSize != nil
         if run.runningWrites > 0 || sharesPool { connection.close() }

@@ -64,17 +64,20 @@ package final class QueueLease: @unchecked Sendable {
     package var hasShared: Bool { sources.shared != nil }
 
     /// The holder is to start no more requests, and to release it.
-    package var isRevoked: Bool {
-        if case let end = expiry.load(ordering: .relaxed), end != .max, queue.logs.runtime.now > end {
-            revoked.store(true, ordering: .releasing)
-        }
-        return revoked.load(ordering: .acquiring)
+    package var isRevoked: Bool { revoked.load(ordering: .acquiring) }
+
+    /// The node has not reported for so long, as when it was frozen, that another core may have its rows. The holder is to
+    /// start no request until the lease is renewed.
+    package var isExpired: Bool {
+        let end = expiry.load(ordering: .acquiring)
+        return end != .max && queue.logs.runtime.now > end
     }
 
-    /// A node that was frozen may have lost its rows to another core, and must find out before it sends any.
-    /// - Parameter end: in monotonic milliseconds. It is revoked then, unless it is renewed.
+    /// - Parameter end: in monotonic milliseconds.
     func renew(until end: Int64) {
-        if isRevoked { queue.reader?.wake() } else { expiry.store(end, ordering: .relaxed) }
+        let wasExpired = isExpired
+        expiry.store(end, ordering: .releasing)
+        if wasExpired { queue.reader?.wake() }
     }
 
     var isReleased: Bool { released.load(ordering: .acquiring) }
@@ -84,7 +87,7 @@ package final class QueueLease: @unchecked Sendable {
 
     /// Whether it ends in a planned move, so that no other core has begun to send its rows.
     package internal(set) var isHandedOver: Bool {
-        get { handedOver.load(ordering: .acquiring) }
+        get { handedOver.load(ordering: .acquiring) && !isExpired }
         set { handedOver.store(newValue, ordering: .releasing) }
     }
 

@@ -65,14 +65,25 @@ final class QueueSupervisor {
             let offered = QueueLease(wanted, of: queue)
             if reader.accept(offered) { lease = offered }
         }
-        let isContested = sharedKey != nil && queue.logs.shared.conditions.isSuperset(of: [.replicated, .hasPeers])
-        lease?.renew(until: isContested ? now + PeerReports.maxPause : .max)
-        if lease != nil || wanted.shared == nil || reader?.isSending != true { checkIn = nil }
+        if renewLease(shared, now: now) || wanted.shared == nil || reader?.isSending != true { checkIn = nil }
         passOnLeases(binding, shared)
         if !isMovable || lease?.hasLocal == true || mover?.isFinished == true { mover = nil }
         if mover == nil, isMovable, lease?.hasLocal != true, queue.flags.contains(.hasLocalRows) {
             mover = RowMover(queue)
         }
+    }
+
+    /// An expired lease is renewed once a check-in has shown that it is still this node's.
+    /// - Returns: whether there is a lease that needs no check-in.
+    private func renewLease(_ shared: SharedQueues, now: Int64) -> Bool {
+        guard let lease else { return false }
+        let isContested = sharedKey != nil && queue.logs.shared.conditions.isSuperset(of: [.replicated, .hasPeers])
+        if isContested, lease.isExpired {
+            guard !lease.isRevoked else { return true }
+            guard isCheckedIn(for: lease.sources.shared, shared) else { return false }
+        }
+        lease.renew(until: isContested ? now + PeerReports.maxPause : .max)
+        return true
     }
 
     /// - Returns: milliseconds after which to be called again.
