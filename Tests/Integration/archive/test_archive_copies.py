@@ -99,9 +99,14 @@ def test_five_cores_have_three_copies_and_a_lower_setting_is_warned_of(cluster, 
     wait_for(lambda: "few has copies: 2" in nodes[0].output)
 
     publish(publisher, range(10, 20))
-    holding = spread("date=*/*/*.zst")
-    wait_for(lambda: all(copied(node) == list(range(20)) for node in holding))
-    lost = [writer, next(node for node in holding if node is not nodes[0])]
+
+    # The two files may have different holders: the first got a copy before all cores had reported.
+    def copies_of_each_row() -> list[int]:
+        rows = [row for node in nodes if node is not writer for row in copied(node)]
+        return [rows.count(number) for number in range(20)]
+
+    wait_for(lambda: min(copies_of_each_row()) >= 2, what=copies_of_each_row)
+    lost = [writer, next(node for node in spread("date=*/*/*.zst") if node is not nodes[0])]
     for node in lost:
         node.kill()
     wait_for(lambda: len(status(nodes[0])["running_nodes"]) == 3)
