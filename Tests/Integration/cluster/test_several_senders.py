@@ -157,7 +157,16 @@ def nodes():
 
 @pytest.fixture
 def webhook(nodes, faulty_receiver):
-    return lambda **keys: Webhook(nodes, faulty_receiver, **keys)
+    made = []
+
+    def make(**keys) -> Webhook:
+        made.append(Webhook(nodes, faulty_receiver, **keys))
+        return made[-1]
+
+    yield make
+    # The leader balances busy actions, so this one would make it move a later test's only sender.
+    for action in made:
+        action.edit(enable=False)
 
 
 def test_all_cores_send_and_each_client_has_one_sender(webhook):
