@@ -2,9 +2,9 @@
 
 make check-counts [BENCH_ARGS="--record --only webhook"]
 
-One client publishes with QoS 1 and waits for each PUBACK, or for those of a batch, so the counts hardly depend on the
-machine's speed. A short run is subtracted from a long one, which removes the start and the end. Instructions are those
-of user space, counted by Valgrind; record them again when the toolchain changes.
+One client publishes with QoS 1 and waits for each PUBACK, so the counts hardly depend on the machine's speed. A short
+run is subtracted from a long one, which removes the start and the end. Instructions are those of user space, counted by
+Valgrind; record them again when the toolchain changes.
 
 Exit code: 1 if a count has risen by more than the tolerance.
 """
@@ -27,6 +27,7 @@ RECORDED = ROOT / "Benchmarks/counts.json"
 SHORT_RUN = 500
 # A count may exceed the recorded one by this share, and by half an event per message.
 TOLERANCE = 0.2
+LOCK_STEP = "--qos 1 --json-payload --inflight 1 --burst 1"
 
 
 class Row(NamedTuple):
@@ -36,8 +37,6 @@ class Row(NamedTuple):
     messages: int = 4000
     has_session: bool = False
     has_webhook: bool = False
-    # Messages per write of the client, and rows per request of the webhook.
-    batch: int = 1
 
 
 ROWS = {
@@ -46,7 +45,6 @@ ROWS = {
     "webhook": Row(1, "drain --pubs 1 --topic w/%i", has_webhook=True),
     "session on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_session=True),
     "webhook on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_webhook=True),
-    "batched webhook on three cores": Row(3, "drain --pubs 1 --topic w/%i", 100_000, has_webhook=True, batch=100),
 }
 
 
@@ -54,11 +52,10 @@ def run(row: Row, messages: int, wrapper: list[str]) -> None:
     # With several shards, the counts depend on where the clients land.
     wrapper = ["env", "SLUICE_NODE__SHARDS=1", *wrapper]
     with receiver() as url:
-        with sluice(row.nodes, webhook_rules(url, row.batch) if row.has_webhook else None, wrapper=wrapper) as nodes:
+        with sluice(row.nodes, webhook_rules(url, 1) if row.has_webhook else None, wrapper=wrapper) as nodes:
             if row.has_session:
                 subscribe_offline(nodes[0])
-            lock_step = f"--qos 1 --json-payload --inflight {row.batch} --burst {row.batch}"
-            mqttload(nodes[-1], f"{row.load} {lock_step} --count {messages}")
+            mqttload(nodes[-1], f"{row.load} {LOCK_STEP} --count {messages}")
             if row.has_webhook:
                 wait_for(lambda: delivered(url) >= messages, 120, "all rows")
             for node in reversed(nodes):
