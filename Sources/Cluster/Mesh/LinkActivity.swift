@@ -36,6 +36,14 @@ package final class LinkActivity: Sendable {
 
     func noteHeard(_ stream: Stream) { state.withLock { _ = $0.heard.insert(stream) } }
 
+    /// A node's new run has not been sent what its previous run was.
+    func forgetSending(to peer: UInt64) {
+        state.withLock { state in
+            state.sent = state.sent.filter { $0.peer != peer }
+            state.sending = state.sending.filter { $0.key.peer != peer }
+        }
+    }
+
     func setSilent(_ isSilent: Bool, _ peer: NodeName) {
         state.withLock { if isSilent { $0.silent.insert(peer) } else { $0.silent.remove(peer) } }
     }

@@ -43,6 +43,7 @@ extension MeshCore {
             settle(
                 peer, restarted ? "the node was restarted" : "the node declared this node down")
         }
+        if peer.peer?.incarnation != hello.incarnation { activity.forgetSending(to: hello.nodeID) }
         var identity = hello.peer(slot: peer.slot)
         identity.association = association
         peer.association = association

@@ -23,7 +23,7 @@ struct SenderProcedures {
         let endDisturbance = world.disturb()
         defer { endDisturbance() }
         node.clusterKeys = []
-        try node.stop(for: 1500)
+        try node.stop(for: 0)
         try world.console.retry("the feature level rises", else: .noProgress) { () throws(ControlError) in
             let level = world.console.status(on: node)?.featureLevel ?? 0
             guard level == Int(ClusterFeatures.level) else { throw ControlError(.unavailable, "it is \(level)") }
