@@ -190,6 +190,9 @@ package struct RuleSetDefinition: Sendable {
     package internal(set) var sources: [SourceDefinition] = []
     /// By name.
     package internal(set) var tables: [String: TableDefinition] = [:]
+    package internal(set) var payloads = PayloadCatalog.empty
+    /// The enabled ones, in the order of the files.
+    package internal(set) var validations: [PayloadValidation] = []
     /// By id, the index of the first object that has it.
     private var ruleIndex: [String: Int] = [:]
     private var connectorIndex: [String: Int] = [:]
@@ -197,7 +200,7 @@ package struct RuleSetDefinition: Sendable {
 
     package init() {}
 
-    package var lookupTables: LookupTables { LookupTables(tables.mapValues(\.table)) }
+    package var resources: RuleResources { RuleResources(tables: tables.mapValues(\.table), payloads: payloads) }
 
     package func rule(_ id: String) -> RuleDefinition? { ruleIndex[id].map { rules[$0] } }
     package func action(_ id: String) -> ActionDefinition? { actionIndex[id].map { actions[$0] } }

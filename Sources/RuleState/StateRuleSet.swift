@@ -8,7 +8,7 @@ package struct StateRuleSet: Sendable {
     let channels: [StateName: StateChannel]
     /// The ids of the rules that this node cannot run. Their state is left alone.
     package var broken: Set<String> = []
-    package var tables = LookupTables()
+    package var resources = RuleResources()
     /// What `getenv` sees.
     package var environment: [String: String] = [:]
 

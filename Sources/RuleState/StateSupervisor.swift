@@ -149,7 +149,7 @@ final class StateSupervisor {
             let version = RuleSetVersion(&input)
             guard rules.hasEnded(name, definedIn: version, clusterID: context.log.clusterID) else { return .none }
             age.generation = version.generation
-            return .some(lastRule ?? StatefulRule(&input, id: name.ruleID, tables: rules.tables))
+            return .some(lastRule ?? StatefulRule(&input, id: name.ruleID, resources: rules.resources))
         }
         if case .some(nil) = found { throw .unreadable(reason: "its definition was written by a newer version") }
         return found ?? nil

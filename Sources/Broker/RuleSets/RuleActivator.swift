@@ -42,7 +42,7 @@ struct RuleActivator {
     ) {
         var states = StateRuleSet(snapshot.states, version: version)
         states.broken = Set(loaded.broken.keys.filter { $0.hasPrefix("rule:") }.map { String($0.dropFirst(5)) })
-        states.tables = loaded.definition.lookupTables
+        states.resources = loaded.definition.resources
         states.environment = environment
         let release = results.retain(
             ended: distributor.active.rules.filter { $0.isEnabled && $0.state.map { !states.has($0.name) } == true })

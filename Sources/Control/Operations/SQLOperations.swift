@@ -83,7 +83,7 @@ package enum SQLOperations {
         guard sql.utf8.count <= maxStatementBytes else {
             throw ControlError(.tooLarge, "a statement must be at most \(maxStatementBytes) bytes")
         }
-        return TriedRule.compile(sql, tables: rules.definitions.lookupTables)
+        return TriedRule.compile(sql, resources: rules.definitions.resources)
     }
 
     /// EMQX's example values apply to the columns that are left out.

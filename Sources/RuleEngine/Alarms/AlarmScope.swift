@@ -13,7 +13,7 @@ struct AlarmScope {
     init(_ rule: StatefulRule, _ context: OperatorContext) {
         self.rule = rule
         self.context = context
-        table = rule.settings.alarm?.table.flatMap { rule.compiled.options.tables.byName[$0] }
+        table = rule.settings.alarm?.table.flatMap { rule.compiled.options.resources.tables[$0] }
         let key = Template.compile(rule.settings.alarm?.key ?? "", extensions: rule.settings.filters.extensions)
         let hasOwnKeys = rule.settings.alarm?.table == nil && rule.settings.writtenSQL == nil
         keyPaths = hasOwnKeys ? key.placeholders.map { $0.path.joined(separator: ".") } : []

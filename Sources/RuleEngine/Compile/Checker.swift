@@ -23,22 +23,23 @@ struct Checker {
     private var isStatement = false
     /// With state, a bare path hides no column.
     private var isSplit = false
-    private let tables: LookupTables
+    private let resources: RuleResources
 
-    private init(_ tables: LookupTables) { self.tables = tables }
+    private init(_ resources: RuleResources) { self.resources = resources }
 
     /// - Returns: what FROM stands for, each entry once, and the findings in the order of the text.
-    static func check(_ statement: Statement, tables: LookupTables) -> (topics: [RuleTopic], diagnostics: [Diagnostic])
-    {
-        let (checker, topics) = checker(after: statement, tables: tables)
+    static func check(_ statement: Statement, resources: RuleResources) -> (
+        topics: [RuleTopic], diagnostics: [Diagnostic]
+    ) {
+        let (checker, topics) = checker(after: statement, resources: resources)
         return (topics, checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound })
     }
 
     /// For an expression of one of the rule's keys, which can use the statement's columns and aliases.
-    static func check(_ expression: Expression, isValue: Bool, beside statement: Statement, tables: LookupTables)
+    static func check(_ expression: Expression, isValue: Bool, beside statement: Statement, resources: RuleResources)
         -> [Diagnostic]
     {
-        var checker = checker(after: statement, tables: tables).checker
+        var checker = checker(after: statement, resources: resources).checker
         checker.diagnostics = Findings()
         checker.dashes = []
         checker.isStatement = false
@@ -46,10 +47,10 @@ struct Checker {
         return checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound }
     }
 
-    private static func checker(after statement: Statement, tables: LookupTables) -> (
+    private static func checker(after statement: Statement, resources: RuleResources) -> (
         checker: Checker, topics: [RuleTopic]
     ) {
-        var checker = Checker(tables)
+        var checker = Checker(resources)
         checker.isStatement = true
         checker.isSplit = statement.stateSpan != nil
         let topics = checker.checkTopics(statement)
@@ -70,8 +71,8 @@ struct Checker {
 
     /// - Parameter outputs: the members of the rule's rows; nil when they are not known.
     /// - Returns: what there is to say about a condition over a rule's rows.
-    static func check(_ condition: Expression, over outputs: Set<String>?, tables: LookupTables) -> [Diagnostic] {
-        var checker = Checker(tables)
+    static func check(_ condition: Expression, over outputs: Set<String>?, resources: RuleResources) -> [Diagnostic] {
+        var checker = Checker(resources)
         checker.rowMembers = outputs
         checker.checkCondition(condition)
         return checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound }
@@ -199,7 +200,7 @@ struct Checker {
             let isWhole = arguments.allSatisfy { if case .invalid = $0.kind { false } else { true } }
             checkCall(name, isWhole ? arguments.count : nil, span, expression.span)
             if Expression.functionName(name) == LookupTable.functionName,
-                let problem = tables.problem(calling: arguments)
+                let problem = resources.problem(calling: arguments)
             {
                 diagnostics.append(problem)
             }

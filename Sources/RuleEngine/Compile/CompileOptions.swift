@@ -16,7 +16,7 @@ package struct CompileOptions: Sendable {
         package init(isSilence: Bool) { self.isSilence = isSilence }
     }
 
-    package var tables = LookupTables()
+    package var resources = RuleResources()
     /// The expression that gives a window's inputs their time; nil for their arrival.
     package var time: String?
     package var alarm: Alarm?
@@ -25,7 +25,7 @@ package struct CompileOptions: Sendable {
     /// What is read of the rows. A FOREACH without DO may leave the rest of a large event out.
     var rowPaths = RowPaths.wholeRow
 
-    package init(tables: LookupTables = LookupTables()) { self.tables = tables }
+    package init(resources: RuleResources = RuleResources()) { self.resources = resources }
 
     /// The time, `when`, `clear` and `for`.
     package var expressions: [String?] { [time, alarm?.when, alarm?.clear, alarm?.duration] }

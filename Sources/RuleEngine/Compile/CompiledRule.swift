@@ -24,6 +24,10 @@ package final class CompiledRule: @unchecked Sendable {
     /// The compiled form for people.
     package let plan: RulePlan
     package let options: CompileOptions
+    /// The declarations of the topics that its events may have.
+    package let declarations: [PayloadDeclaration]
+    /// Whether one of them has a binary format.
+    let mayBeTyped: Bool
     /// See ``ExpressionHasher/fingerprint(of:inputs:condition:)``.
     private(set) var fingerprint: UInt64 = 0
     /// Set for a stateful statement. It then selects the values that the state operator takes, not rows.
@@ -41,6 +45,8 @@ package final class CompiledRule: @unchecked Sendable {
         self.sql = sql
         self.topics = topics
         self.program = program
+        declarations = options.resources.payloads.declarations(reaching: topics)
+        mayBeTyped = declarations.contains { $0.codec != nil }
         payloadReferences = compiler.payloadReferences
         payloadPaths = PayloadPaths(compiler.payloadReferences)
         paths = payloadPaths.names
@@ -62,7 +68,7 @@ package final class CompiledRule: @unchecked Sendable {
     ) -> (rule: CompiledRule?, diagnostics: [Diagnostic]) {
         let parsed = Parser.parse(sql)
         guard let statement = parsed.statement else { return (nil, parsed.diagnostics) }
-        let (topics, checked) = Checker.check(statement, tables: options.tables)
+        let (topics, checked) = Checker.check(statement, resources: options.resources)
         guard parsed.isValid else { return (nil, together(parsed.diagnostics, checked, statement, Array(sql.utf8))) }
         var diagnostics = (parsed.diagnostics + checked).sorted { $0.span.lowerBound < $1.span.lowerBound }
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
@@ -111,7 +117,7 @@ package final class CompiledRule: @unchecked Sendable {
     package func check(expression text: String, isValue: Bool) -> [Diagnostic] {
         let (expression, found) = Parser.parseCondition(text, isValue: isValue)
         guard let expression, let statement = Parser.parse(sql).statement else { return found }
-        return found + Checker.check(expression, isValue: isValue, beside: statement, tables: options.tables)
+        return found + Checker.check(expression, isValue: isValue, beside: statement, resources: options.resources)
     }
 
     /// The same statement, with its branches counted.
@@ -158,7 +164,15 @@ package final class CompiledRule: @unchecked Sendable {
     /// The event is not kept.
     package func evaluate(_ event: any EventColumns, in context: EvaluationContext, rows: RowList) -> Outcome {
         context.frame.payload.begin(payloadPaths)
+        if mayBeTyped, let failure = declarePayload(of: event, in: context) { return .failed(failure) }
         return run(event, in: context, map: identity.baseAddress, rows: rows)
+    }
+
+    /// - Returns: the error if the event's topic or payload cannot be read.
+    @inline(never)
+    func declarePayload(of event: any EventColumns, in context: EvaluationContext) -> EvaluationError? {
+        do { try context.declarePayload(of: event, in: options.resources.payloads) } catch { return error }
+        return nil
     }
 
     /// - Parameter map: the number, in the frame's payload cache, of each of this rule's paths.

@@ -159,7 +159,7 @@ extension Compiler {
                 throw .unknownFunction(name, arity: count)
             })
         }
-        if name == LookupTable.functionName, let table = tables.table(namedBy: arguments[0]) {
+        if name == LookupTable.functionName, let table = resources.table(namedBy: arguments[0]) {
             // Not folded: the call keeps the table alive, which its rows point into.
             return CompiledExpression(evaluate: call(table.function, compiled))
         }

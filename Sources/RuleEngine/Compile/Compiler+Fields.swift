@@ -214,7 +214,7 @@ extension Compiler {
             let value = try evaluate(frame)
             frame.slots[result] = value
             var root = frame.slots[slot]
-            if decodes, root.kind == .string { root = try JSON.decode(root.bytes, in: frame.arena) }
+            if decodes, root.kind == .string { root = try frame.arena.decode(root.bytes) }
             root = try path.write(value, into: root, frame)
             try frame.take(root)
             frame.slots[slot] = root

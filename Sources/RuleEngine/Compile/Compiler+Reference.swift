@@ -125,14 +125,14 @@ extension Compiler {
         let isEventDecoded = hasReadPayload
         let root: Evaluator = { frame throws(EvaluationError) in
             let value = frame.slots[slot]
-            return value.kind == .string ? try JSON.decode(value.bytes, in: frame.arena) : value
+            return value.kind == .string ? try frame.arena.decode(value.bytes) : value
         }
         let path = try compilePath(reference.steps, from: root)
         return CompiledExpression(evaluate: { frame throws(EvaluationError) in
             let value = frame.slots[slot]
             guard value.kind == .string else { return try path.read(from: value, frame) }
             return isEventDecoded
-                ? .undefined : try path.read(from: try JSON.decode(value.bytes, in: frame.arena), frame)
+                ? .undefined : try path.read(from: try frame.arena.decode(value.bytes), frame)
         })
     }
 
@@ -189,7 +189,7 @@ extension Compiler {
             uses.branchDepth -= 1
             let index: Evaluator = { frame throws(EvaluationError) in
                 do throws(EvaluationError) { return try variable(frame) } catch {
-                    guard case .decodeJSON = error else { throw error }
+                    guard error.isMalformedPayload else { throw error }
                     return .undefined
                 }
             }

@@ -36,7 +36,7 @@ struct Compiler {
     var isInClause = false
     /// Whether an operation that cannot take a null or undefined operand gives undefined instead of raising.
     var toleratesMissing = false
-    var tables = LookupTables()
+    var resources = RuleResources()
     var secrets = SecretSpans()
     /// See ``CompileOptions/rowPaths``.
     var rowPaths = RowPaths.wholeRow

@@ -15,7 +15,7 @@ struct PartCompiler {
 
     func makeCompiler() throws(EvaluationError) -> Compiler {
         var compiler = try Compiler(sql: options.text(with: sql), ruleID: id)
-        compiler.tables = options.tables
+        compiler.resources = options.resources
         compiler.secrets = options.secrets
         return compiler
     }

@@ -31,19 +31,19 @@ package final class RowCondition: @unchecked Sendable {
     ///   - outputs: the members of the rule's rows; nil when they are not known.
     /// - Returns: the condition, unless a finding is an error; and all findings, in the order of the text.
     package static func compile(
-        _ text: String, ruleID: String, outputs: Set<String>?, tables: LookupTables = LookupTables(),
+        _ text: String, ruleID: String, outputs: Set<String>?, resources: RuleResources = RuleResources(),
         secrets: SecretSpans = SecretSpans()
     ) -> (condition: RowCondition?, diagnostics: [Diagnostic]) {
         let (expression, found) = Parser.parseCondition(text)
         guard let expression else { return (nil, found) }
-        let diagnostics = found + Checker.check(expression, over: outputs, tables: tables)
+        let diagnostics = found + Checker.check(expression, over: outputs, resources: resources)
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
         do {
             // Compiled over columns first, to learn the names; then each of them is a slot that the row fills.
             var names = try Compiler(sql: text, ruleID: ruleID)
             _ = try names.compileTest(expression, Scope(), inCase: false)
             var compiler = try Compiler(sql: text, ruleID: ruleID)
-            compiler.tables = tables
+            compiler.resources = resources
             compiler.secrets = secrets
             var scope = Scope(hidesPayload: true)
             let columns = names.columns.sorted()

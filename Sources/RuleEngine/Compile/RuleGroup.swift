@@ -5,6 +5,8 @@
 package final class RuleGroup: @unchecked Sendable {
     package let rules: [CompiledRule]
     private let paths: PayloadPaths
+    /// The position of a rule that knows the binary formats of the group's topics; negative if they have none.
+    private let typedRule: Int
     /// The same rules, kept by ``rules``, and for each the slots of its paths: memory, so that going through it counts no
     /// owners.
     private let entries: UnsafeMutableBufferPointer<Entry>
@@ -16,6 +18,7 @@ package final class RuleGroup: @unchecked Sendable {
 
     package init(_ rules: [CompiledRule]) {
         self.rules = rules
+        typedRule = rules.firstIndex(where: \.mayBeTyped) ?? -1
         var union: [[Reference.Step]] = []
         var numbers: [String: Int32] = [:]
         var maps: [[Int32]] = []
@@ -52,6 +55,11 @@ package final class RuleGroup: @unchecked Sendable {
         _ body: (CompiledRule, Outcome) -> Void
     ) {
         context.frame.payload.begin(paths)
+        if typedRule >= 0, let failure = rules[typedRule].declarePayload(of: event, in: context) {
+            rows.removeAll()
+            for rule in rules { body(rule, .failed(failure)) }
+            return
+        }
         for index in 0..<entries.count {
             rows.removeAll()
             let entry = entries[index]

@@ -52,6 +52,38 @@ package final class EvaluationContext {
 
     deinit { nodeValue.bytes.deallocate() }
 
+    /// Tells the arena the format of the event's payload, before rules read it.
+    @inline(never)
+    func declarePayload(of event: any EventColumns, in catalog: PayloadCatalog) throws(EvaluationError) {
+        let declaration = catalog.declaration(for: try event.value(of: .topic, in: self).bytes)
+        guard let codec = declaration?.codec, case let payload = try event.value(of: .payload, in: self),
+            payload.kind == .string
+        else { return arena.declare(payload: Bytes(start: nil, count: 0), codec: nil) }
+        arena.declare(payload: payload.bytes, codec: codec)
+    }
+
+    /// Checks a payload against its topic's format and schema. It uses the arena, which the caller resets.
+    /// - Returns: nil if it is valid.
+    package func fault(of payload: Bytes, under declaration: PayloadDeclaration) -> PayloadFault? {
+        fault(of: payload, codec: declaration.codec, validator: declaration.validator)
+    }
+
+    /// - Parameter codec: nil for JSON.
+    package func fault(of payload: Bytes, codec: (any PayloadCodec)?, validator: JSONSchemaValidator?) -> PayloadFault?
+    {
+        arena.admit(inputBytes: payload.count)
+        do throws(EvaluationError) {
+            switch (codec, validator) {
+            case (nil, nil): try JSON.check(payload)
+            case (nil, let validator?): try validator.validate(text: payload, in: arena, regex: regex)
+            case (let codec?, nil): try codec.check(payload, in: arena)
+            case (let codec?, let validator?):
+                try validator.validate(try codec.decode(payload, in: arena), in: arena, regex: regex)
+            }
+            return nil
+        } catch { return PayloadFault(error) }
+    }
+
     /// The table of `proc_dict_*` for the client whose event is evaluated.
     func withProcessDictionary<R>(
         _ body: (inout StoredDictionary) throws(EvaluationError) -> R

@@ -83,7 +83,7 @@ struct CompiledPath: @unchecked Sendable {
     /// What is written into next. JSON text on the way is read like an object, though what lies beside the path is gone.
     private func below(_ target: Value, _ key: Bytes, _ index: Int, _ frame: EvaluationFrame) -> Value {
         guard target.kind == .string, index + 1 < steps.count else { return target.member(key) }
-        do throws(EvaluationError) { return try JSON.decode(target.bytes, in: frame.arena).member(key) } catch {
+        do throws(EvaluationError) { return try frame.arena.decode(target.bytes).member(key) } catch {
             return .undefined
         }
     }

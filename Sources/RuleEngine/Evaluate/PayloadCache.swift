@@ -19,6 +19,7 @@ final class PayloadCache {
     private lazy var shapes = PayloadShapes()
     /// What payloads looked like that these paths were read from.
     private var shape: UnsafeMutablePointer<PayloadShapes.Entry>?
+    private var readers = PathReaders()
 
     init() { slots = .allocate(capacity: 16) }
 
@@ -72,10 +73,14 @@ final class PayloadCache {
         if hasFailed { throw failure }
         do throws(EvaluationError) {
             let payload = try frame.column(.payload)
-            let isKnown = payload.kind == .string ? try readQuickly(payload.bytes, frame.arena) : false
-            if !isKnown {
-                try paths.read(payload, into: slots, frame)
-                if payload.kind == .string { shape?.pointee.note(payload.bytes, paths.pathSet, in: frame.arena) }
+            let arena = frame.arena
+            if payload.kind != .string {
+                try paths.read(payload, into: slots, in: arena)
+            } else if let codec = arena.codec(of: payload.bytes) {
+                try read(typed: payload.bytes, codec, arena)
+            } else if try !readQuickly(payload.bytes, arena) {
+                try paths.pathSet.read(payload.bytes, into: slots, in: arena)
+                shape?.pointee.note(payload.bytes, paths.pathSet, in: arena)
             }
             isScanned = true
         } catch {
@@ -83,6 +88,12 @@ final class PayloadCache {
             hasFailed = true
             throw error
         }
+    }
+
+    @inline(never)
+    private func read(typed payload: Bytes, _ codec: any PayloadCodec, _ arena: Arena) throws(EvaluationError) {
+        if let reader = readers.reader(of: paths, codec) { return try reader.read(payload, into: slots, in: arena) }
+        try paths.read(try arena.decode(payload), into: slots, in: arena)
     }
 
     @inline(__always)
@@ -97,55 +108,13 @@ final class PayloadCache {
         if hasFailed { throw failure }
         do {
             let payload = try frame.column(.payload)
-            whole = payload.kind == .string ? try JSON.decode(payload.bytes, in: frame.arena) : payload
+            whole = payload.kind == .string ? try frame.arena.decode(payload.bytes) : payload
             isDecoded = true
             return whole
         } catch {
             failure = error
             hasFailed = true
             throw error
-        }
-    }
-}
-
-/// The constant paths into the payload that one rule, or all rules of a group, read.
-final class PayloadPaths: Sendable {
-    static let none = PayloadPaths([])
-
-    let names: [String]
-    private let paths: [[JSONPathStep]]
-    let pathSet: JSONPathSet
-    /// Tells what was learned for these paths from what was learned for others.
-    let serial = CacheSerial.next()
-
-    init(_ references: [[Reference.Step]]) {
-        names = references.map { "payload" + $0.map(\.description).joined() }
-        paths = references.map { $0.map(Self.jsonStep) }
-        pathSet = JSONPathSet(paths)
-    }
-
-    var slotCount: Int { pathSet.slotCount }
-
-    /// The slots of the paths, in their order.
-    var slots: [Int32] { paths.indices.map { Int32(pathSet.slot(ofPath: $0)) } }
-
-    /// - Parameter payload: text, which is decoded; or a value, which is read as it is.
-    func read(
-        _ payload: Value, into slots: UnsafeMutableBufferPointer<JSONSlot>, _ frame: EvaluationFrame
-    ) throws(EvaluationError) {
-        if payload.kind == .string { return try pathSet.read(payload.bytes, into: slots, in: frame.arena) }
-        for (index, path) in paths.enumerated() {
-            var value = payload
-            for step in path { value = try step.read(value, frame.arena) }
-            slots[pathSet.slot(ofPath: index)] = JSONSlot(value)
-        }
-    }
-
-    private static func jsonStep(_ step: Reference.Step) -> JSONPathStep {
-        switch step {
-        case .key(let key): .key(key)
-        case .index(let index, _): .index(index)
-        case .variable: .index(0)
         }
     }
 }

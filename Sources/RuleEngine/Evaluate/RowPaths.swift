@@ -27,7 +27,7 @@ package struct RowPaths: Sendable {
     private func reduced(_ value: Value, decodesText: Bool, _ arena: Arena) throws(EvaluationError) -> Value? {
         guard !isWhole else { return value }
         if value.kind == .string, decodesText {
-            return try reduced(try JSON.decodeIfValid(value.bytes, in: arena), decodesText: false, arena)
+            return try reduced(try arena.decodeIfJSON(value.bytes), decodesText: false, arena)
         }
         guard value.kind == .object else { return nil }
         var read: [Member] = []

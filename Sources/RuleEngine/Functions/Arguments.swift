@@ -57,7 +57,7 @@ extension Arguments {
         case .object: return value
         case .array where value.count == 0: return .emptyObject
         case .string, .atom:
-            let decoded = try JSON.decodeIfValid(value.bytes, in: arena)
+            let decoded = try arena.decodeIfJSON(value.bytes)
             if decoded.kind == .object { return decoded }
             throw .badArgument(
                 function: function, reason: "argument \(index + 1) is a string that is not a JSON object")

@@ -44,12 +44,12 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "json_decode", .codec, [.init("s", .string)], returns: .any,
-            doc: "Decodes JSON text; invalid JSON raises an error.",
+            doc: "Decodes JSON text, or the payload of a typed topic in its format; invalid input raises an error.",
             examples: [.init("json_decode('[1,2.0]')", "[1, 2.0]"), .init("json_decode('[1,')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let text = try arguments.text(0, of: "json_decode")
                 do throws(EvaluationError) {
-                    return try JSON.decode(text, in: context.arena)
+                    return try context.arena.decode(text)
                 } catch .decodeJSON(let offset) {
                     throw .badArgument(function: "json_decode", reason: "the text is not JSON, at byte \(offset)")
                 }

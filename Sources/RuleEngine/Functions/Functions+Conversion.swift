@@ -167,7 +167,7 @@ private enum Conversions {
         if value.kind == .object { return value }
         if value.kind == .array, value.count == 0 { return .emptyObject }
         if value.isText {
-            let decoded = try JSON.decodeIfValid(value.bytes, in: context.arena)
+            let decoded = try context.arena.decodeIfJSON(value.bytes)
             if decoded.kind == .object { return decoded }
         }
         throw .badArgument(function: "map", reason: "takes an object or the JSON text of one")

@@ -39,9 +39,10 @@ extension FunctionTable {
             })
     ]
 
-    /// Text that is JSON as it is, other values as JSON text.
+    /// Text that is JSON as it is; a typed payload and other values as JSON text.
     private static func json(_ value: Value, in arena: Arena) throws(EvaluationError) -> Bytes {
-        if value.isText { return value.bytes }
+        if value.isText, arena.codec(of: value.bytes) == nil { return value.bytes }
+        let value = value.isText ? try arena.decode(value.bytes) : value
         arena.scratch.removeAll()
         try JSON.append(value, to: arena.scratch, limit: arena.limit)
         return try arena.string(copying: arena.scratch.bytes).bytes

@@ -40,7 +40,7 @@ extension FunctionTable {
             body: { arguments, context throws(EvaluationError) in
                 let path = try arguments.text(0, of: "map_put")
                 var target = arguments[2]
-                if target.isText { target = try JSON.decodeIfValid(target.bytes, in: context.arena) }
+                if target.isText { target = try context.arena.decodeIfJSON(target.bytes) }
                 return try put(arguments[1], at: path, from: 0, depth: 0, into: target, context.arena)
             }),
     ]

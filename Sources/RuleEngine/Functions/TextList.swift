@@ -67,7 +67,7 @@ enum TextList {
     /// Members whose values are no scalars are left out, and what is no object has no members.
     static func hashArguments(_ arguments: Arguments, _ context: EvaluationContext) throws(EvaluationError) -> Value {
         var object = arguments[0]
-        if object.isText { object = try JSON.decodeIfValid(object.bytes, in: context.arena) }
+        if object.isText { object = try context.arena.decodeIfJSON(object.bytes) }
         let room = try context.arena.allocate(Value.self, count: object.members.count * 2 + 1)
         room[0] = .string("map_to_redis_hset_args")
         var used = 1

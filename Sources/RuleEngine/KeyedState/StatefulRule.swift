@@ -70,7 +70,7 @@ package final class StatefulRule: Sendable {
 
     /// The name of its `silent.table`, if that has the key. Such a key ends only when its row is removed.
     package func table(watching key: String) -> String? {
-        guard let name = settings.alarm?.table, let table = compiled.options.tables.byName[name] else { return nil }
+        guard let name = settings.alarm?.table, let table = compiled.options.resources.tables[name] else { return nil }
         return Array(key.utf8).withUnsafeBytes(table.contains) ? name : nil
     }
 
@@ -109,11 +109,11 @@ package final class StatefulRule: Sendable {
     }
 
     /// Nil if this version cannot read it. A table that is gone has no rows.
-    package convenience init?(_ input: inout StoredReader, id: String, tables: LookupTables) {
+    package convenience init?(_ input: inout StoredReader, id: String, resources: RuleResources) {
         guard input.byte() == Self.format else { return nil }
         let sql = input.text()
-        var options = CompileOptions(tables: tables)
-        options.tables.isTolerated = { _ in true }
+        var options = CompileOptions(resources: resources)
+        options.resources.isTolerated = { _ in true }
         options.time = input.optionalText()
         guard let settings = StateSettings(&input) else { return nil }
         options.alarm = settings.alarm.map { CompileOptions.Alarm(isSilence: $0.isSilence) }

@@ -174,12 +174,14 @@ extension Rendering {
     private mutating func columnValue(_ part: Template.Part) throws(EvaluationError) -> Value {
         let first = member(of: row, part.start)
         if part.count == 1 { return first }
-        if first.kind == .string, part.group >= 0, part.group < 64 { return try slotValue(part, text: first.bytes) }
+        if first.kind == .string, part.group >= 0, part.group < 64, context.arena.codec(of: first.bytes) == nil {
+            return try slotValue(part, text: first.bytes)
+        }
         var value = first
         var decoded = false
         for step in part.start + 1..<part.start + part.count {
             if value.kind == .string, !decoded {
-                value = try JSON.decodeIfValid(value.bytes, in: context.arena)
+                value = try context.arena.decodeIfJSON(value.bytes)
                 decoded = true
             }
             guard value.kind == .object else { return .undefined }

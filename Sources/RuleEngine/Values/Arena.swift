@@ -12,6 +12,7 @@ package final class Arena {
     /// For text of a length that is not known beforehand, on its way into the arena. Who uses it calls nobody meanwhile
     /// that might use it, too.
     let scratch = OutputBuffer()
+    var typedPayload = TypedPayload()
     /// The most bytes that the rules of one event may take together; beyond it ``allocate(byteCount:alignment:)`` raises.
     private var memoryLimit: Int { min(baseLimit * scale, EvaluationLimits.maxMemoryBytes) }
     private let baseLimit: Int
@@ -38,6 +39,7 @@ package final class Arena {
     @inline(__always)
     package func reset() {
         if hasGrown { shrink() }
+        typedPayload.count = -1
         let first = chunks[0]
         next = first.baseAddress!  // our own allocation
         end = next + first.count

@@ -3,6 +3,10 @@
 package enum EvaluationError: Error, Equatable {
     /// The payload is not JSON and a path into it was read. The offset is in bytes.
     case decodeJSON(offset: Int)
+    /// A payload is malformed in its declared format, or breaks its schema.
+    indirect case decodePayload(PayloadFault)
+    /// A value does not fit the format or schema that it is to be encoded in.
+    indirect case encodePayload(PayloadFault)
     /// A function or operator was given what it does not take; the text names it and says what it takes.
     case badArgument(function: String, reason: String)
     /// Division by zero, overflow of a float, a result outside the domain.
@@ -29,6 +33,8 @@ package enum EvaluationError: Error, Equatable {
     package var name: String {
         switch self {
         case .decodeJSON: "decode_json"
+        case .decodePayload: "decode_payload"
+        case .encodePayload: "encode_payload"
         case .badArgument: "bad_argument"
         case .arithmetic: "arithmetic"
         case .unknownFunction: "unknown_function"
@@ -44,6 +50,13 @@ package enum EvaluationError: Error, Equatable {
         }
     }
 
+    package var isMalformedPayload: Bool {
+        switch self {
+        case .decodeJSON, .decodePayload: true
+        default: false
+        }
+    }
+
     /// Whether it is one of the bounds of an evaluation, which fail the event wherever they are hit.
     package var isBound: Bool {
         switch self {
@@ -56,6 +69,8 @@ package enum EvaluationError: Error, Equatable {
     package var explanation: String {
         switch self {
         case .decodeJSON(let offset): "the payload is not JSON, at byte \(offset)"
+        case .decodePayload(let fault): "the payload is invalid: \(fault)"
+        case .encodePayload(let fault): "the value cannot be encoded: \(fault)"
         case .badArgument(let function, let reason): "\(function): \(reason)"
         case .arithmetic(let reason): reason
         case .unknownFunction(let name, let arity): "there is no function \(name) with \(arity) arguments"

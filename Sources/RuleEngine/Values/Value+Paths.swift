@@ -31,7 +31,7 @@ extension Value {
 
     @inline(never)
     private func decodedStep(_ arena: Arena) throws(EvaluationError) -> Value {
-        try JSON.decodeIfValid(bytes, in: arena)
+        try arena.decodeIfJSON(bytes)
     }
 }
 

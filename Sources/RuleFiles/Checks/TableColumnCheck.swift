@@ -13,7 +13,7 @@ struct TableColumnCheck {
     private var problems: [ConfigProblem] = []
 
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
-        let tables = rule.compiled.options.tables.byName
+        let tables = rule.compiled.options.resources.tables
         guard !tables.isEmpty else { return [] }
         var check = TableColumnCheck(tables: tables, origins: StatementOrigins(rule.compiled))
         if let sql = rule.node["sql"] { check.report(check.origins.columnReads, in: sql) }

@@ -107,9 +107,9 @@ struct AlarmReader {
     }
 
     private func checkTable(_ name: String, at node: YAMLNode, _ context: inout ReadContext) {
-        let tables = compiled.options.tables
-        guard let table = tables.byName[name] else {
-            guard !tables.isTolerated(name) else { return }
+        let resources = compiled.options.resources
+        guard let table = resources.tables[name] else {
+            guard !resources.isTolerated(name) else { return }
             return context.report(
                 node.problem(
                     .unknownReference, "there is no table \"\(name)\"", hint: "define it under `tables` in a rule file")

@@ -32,12 +32,12 @@ struct RuleReader {
     mutating func read() -> RuleDefinition? {
         let (written, tests) = rule.node.removing("tests")
         let node = written.changing("sql") { sql in
-            FoldedComments.ended(in: sql, &context) { [options = CompileOptions(tables: tables.lookupTables)] in
+            FoldedComments.ended(in: sql, &context) { [options = CompileOptions(resources: tables.resources)] in
                 CompiledRule.compile(sql: $0, id: "", options: options).diagnostics
             }
         }
         let values = RuleFields.all.read(node, &context)
-        let compiled = (node["sql"]).flatMap { compile($0, StateReader.options(of: node, tables: tables.lookupTables)) }
+        let compiled = (node["sql"]).flatMap { compile($0, StateReader.options(of: node, resources: tables.resources)) }
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
         outputs?.formUnion(StateReader.addedOutputs(of: node))
         let uses = rule.items.compactMap { use($0) }
@@ -161,14 +161,14 @@ struct RuleReader {
     /// Nil after a report.
     private mutating func condition(_ written: YAMLNode) -> RowCondition? {
         let node = FoldedComments.ended(in: written, &context) { [outputs, tables] in
-            RowCondition.compile($0, ruleID: "", outputs: outputs, tables: tables.lookupTables).diagnostics
+            RowCondition.compile($0, ruleID: "", outputs: outputs, resources: tables.resources).diagnostics
         }
         guard let text = node.text else {
             context.reportWrongType(node, "a condition such as \"temp > 40\"")
             return nil
         }
         let (condition, diagnostics) = RowCondition.compile(
-            text, ruleID: rule.object.name, outputs: outputs, tables: tables.lookupTables, secrets: node.secretSpans)
+            text, ruleID: rule.object.name, outputs: outputs, resources: tables.resources, secrets: node.secretSpans)
         for diagnostic in diagnostics { context.report(diagnostic.problem(in: node)) }
         return condition
     }

@@ -10,8 +10,8 @@ struct StateReader {
     let filters: RowGateSettings
 
     /// What the rule's keys mean for its statement. They have not been checked yet.
-    static func options(of rule: YAMLNode, tables: LookupTables) -> CompileOptions {
-        var options = CompileOptions(tables: tables)
+    static func options(of rule: YAMLNode, resources: RuleResources) -> CompileOptions {
+        var options = CompileOptions(resources: resources)
         options.time = rule["window"]?["time"]?.text
         options.alarm = AlarmReader.options(of: rule)
         guard let sql = rule["sql"], let text = sql.text else { return options }

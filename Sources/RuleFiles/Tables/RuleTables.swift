@@ -34,8 +34,8 @@ struct RuleTables {
         }
     }
 
-    var lookupTables: LookupTables {
-        var tables = LookupTables(definitions.mapValues(\.table))
+    var resources: RuleResources {
+        var tables = RuleResources(tables: definitions.mapValues(\.table))
         tables.isTolerated = { [names = Set(broken.keys)] in names.contains($0) }
         return tables
     }

@@ -43,9 +43,10 @@ package struct TriedRule {
 
     /// - Returns: nil in place of the rule when a finding is an error.
     package static func compile(
-        _ sql: String, environment: [String: String] = [:], tables: LookupTables = LookupTables()
+        _ sql: String, environment: [String: String] = [:], resources: RuleResources = RuleResources()
     ) -> (rule: TriedRule?, findings: [Finding]) {
-        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "try", options: CompileOptions(tables: tables))
+        let (compiled, diagnostics) = CompiledRule.compile(
+            sql: sql, id: "try", options: CompileOptions(resources: resources))
         func offset(_ bytes: Int) -> Int { String(decoding: sql.utf8.prefix(bytes), as: UTF8.self).utf16.count }
         let findings = diagnostics.map { diagnostic in
             let (line, column) = Diagnostic.position(of: diagnostic.span.lowerBound, in: sql)

@@ -113,7 +113,7 @@ extension Rules {
                 throw ExitCode(1)
             }
             guard isRuleID else {
-                return TriedRule.compile(sql, environment: environment, tables: loaded.definition.lookupTables)
+                return TriedRule.compile(sql, environment: environment, resources: loaded.definition.resources)
             }
             if let rule = loaded.definition.rule(sql) { return (TriedRule(rule, environment: environment), []) }
             Problems.print(loaded.problems.filter { $0.severity == .error })

@@ -33,7 +33,7 @@ enum ReevaluatedSteps {
             let used = all.filter { $0.type != ArchiveSink.typeName }
             if used.count < all.count, RuleObjectDocument.isArchiveEntry(ruleID: rule.id) { continue }
             guard
-                let outcome = TriedRule.compile(rule.sql, tables: plane.rules.definitions.lookupTables).rule?.run(
+                let outcome = TriedRule.compile(rule.sql, resources: plane.rules.definitions.resources).rule?.run(
                     archived: Array(row.utf8))
             else {
                 skipped.append(rule.id)

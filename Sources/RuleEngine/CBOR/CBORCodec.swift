@@ -1,0 +1,14 @@
+package import Buffers
+
+/// CBOR. [RFC 8949]
+package final class CBORCodec: PayloadCodec {
+    package static let shared = CBORCodec()
+
+    package var type: PayloadType { .any }
+    package func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value { preconditionFailure() }
+    package func check(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) { preconditionFailure() }
+    package func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
+        preconditionFailure()
+    }
+    package func reader(of paths: [SlotPath]) -> (any PayloadPathReader)? { nil }
+}

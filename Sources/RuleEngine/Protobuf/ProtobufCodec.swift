@@ -1,0 +1,15 @@
+package import Buffers
+
+/// The payloads of one protobuf message type.
+package final class ProtobufCodec: PayloadCodec {
+    /// The message type's full name.
+    package let name = ""
+
+    package var type: PayloadType { .any }
+    package func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value { preconditionFailure() }
+    package func check(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) { preconditionFailure() }
+    package func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
+        preconditionFailure()
+    }
+    package func reader(of paths: [SlotPath]) -> (any PayloadPathReader)? { nil }
+}

@@ -1,0 +1,15 @@
+package import Buffers
+
+/// Sparkplug B payloads.
+package final class SparkplugCodec: PayloadCodec {
+    /// It resolves no alias.
+    package static let withoutBirth = SparkplugCodec()
+
+    package var type: PayloadType { .any }
+    package func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value { preconditionFailure() }
+    package func check(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) { preconditionFailure() }
+    package func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
+        preconditionFailure()
+    }
+    package func reader(of paths: [SlotPath]) -> (any PayloadPathReader)? { nil }
+}
