@@ -31,6 +31,8 @@ package final class EvaluationContext {
     let regex: RegexWorkspace
     /// Where compiled rules keep what they work on.
     let frame: EvaluationFrame
+    /// Takes the rows of a validation's SQL checks, which nobody reads.
+    private(set) lazy var checkedRows = RowList()
 
     package init(
         node: String, arena: Arena = Arena(), random: RandomSource = .system,
