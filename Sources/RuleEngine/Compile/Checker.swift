@@ -199,9 +199,7 @@ struct Checker {
         case .call(let name, let arguments, let span):
             let isWhole = arguments.allSatisfy { if case .invalid = $0.kind { false } else { true } }
             checkCall(name, isWhole ? arguments.count : nil, span, expression.span)
-            if Expression.functionName(name) == LookupTable.functionName,
-                let problem = resources.problem(calling: arguments)
-            {
+            if let problem = resources.problem(calling: Expression.functionName(name), arguments) {
                 diagnostics.append(problem)
             }
             // A window's unit is not a column.

@@ -70,7 +70,8 @@ package final class CompiledRule: @unchecked Sendable {
         guard let statement = parsed.statement else { return (nil, parsed.diagnostics) }
         let (topics, checked) = Checker.check(statement, resources: options.resources)
         guard parsed.isValid else { return (nil, together(parsed.diagnostics, checked, statement, Array(sql.utf8))) }
-        var diagnostics = (parsed.diagnostics + checked).sorted { $0.span.lowerBound < $1.span.lowerBound }
+        let paths = PayloadPathCheck(statement, topics: topics, resources: options.resources).findings.all
+        var diagnostics = (parsed.diagnostics + checked + paths).sorted { $0.span.lowerBound < $1.span.lowerBound }
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
         let split: StatementSplit?
         do throws(SplitRefusal) { split = try options.split(statement, sql: sql) } catch {
@@ -118,6 +119,16 @@ package final class CompiledRule: @unchecked Sendable {
         let (expression, found) = Parser.parseCondition(text, isValue: isValue)
         guard let expression, let statement = Parser.parse(sql).statement else { return found }
         return found + Checker.check(expression, isValue: isValue, beside: statement, resources: options.resources)
+            + PayloadPathCheck(statement, topics: topics, resources: options.resources).findings(in: expression)
+    }
+
+    /// Why the schemas of the rule's topics have nothing at these keys of the payload; nil if they may.
+    package func problem(ofPayloadPath keys: [String]) -> (message: String, hint: String?, isError: Bool)? {
+        do {
+            _ = try PossibleTypes(topics: topics, declarations: declarations)
+                .following(keys.map { .key($0) }, from: "payload")
+            return nil
+        } catch { return (error.message, error.hint, error.isCertain) }
     }
 
     /// The same statement, with its branches counted.

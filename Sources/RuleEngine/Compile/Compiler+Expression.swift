@@ -159,9 +159,9 @@ extension Compiler {
                 throw .unknownFunction(name, arity: count)
             })
         }
-        if name == LookupTable.functionName, let table = resources.table(namedBy: arguments[0]) {
-            // Not folded: the call keeps the table alive, which its rows point into.
-            return CompiledExpression(evaluate: call(table.function, compiled))
+        if let bound = resources.function(named: name, arguments) {
+            // Not folded: the call keeps the table or schema alive, which its results point into.
+            return CompiledExpression(evaluate: call(bound, compiled))
         }
         if !entry.isPure {
             usesEvent = true

@@ -86,6 +86,7 @@ package enum FunctionTable {
         state,
         window,
         codec,
+        schema,
         hash,
         hmac,
         string,

@@ -12,7 +12,7 @@ package enum FunctionReference {
             raises an error: the rule counts `failed.exception` and nothing is sent. Types are not converted unless a
             function says so. The names are case-sensitive.
 
-            The functions of EMQX's schema registry are unsupported; using one is an error that says what to do instead:
+            EMQX's functions for Avro and external schema registries are unsupported; using one is an error:
             \(LeftOutFunctions.names.map { "`\($0)`" }.joined(separator: ", ")).
 
             """

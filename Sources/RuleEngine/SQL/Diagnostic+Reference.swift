@@ -135,6 +135,21 @@ extension Diagnostic.Code {
                 "Unknown table or column",
                 "lookup names a table that `tables` does not define, or a column that it lacks.",
                 "Define the table in a rule file, and write its name in single quotes.", example: "table-unknown")
+        case .unknownSchema:
+            Reference(
+                "Unknown schema or message type",
+                "The call names a schema that `schema_registry` does not define, or a message type that it lacks.",
+                "Define the schema in a rule file, or correct the name.", example: "schema-unknown")
+        case .unknownField:
+            Reference(
+                "Field that the schema lacks",
+                "The topic's declared schema has no value at this path, so it would always be undefined.",
+                "Correct the path, or add the field to the schema.", example: "field-unknown")
+        case .unlistedField:
+            Reference(
+                "Field that the JSON Schema does not list",
+                "The topic's JSON Schema allows other properties, but does not name this one.",
+                "Correct the path, or add the field to the schema's `properties`.", example: "field-unlisted")
         case .unknownColumn:
             Reference(
                 "Unknown column",

@@ -35,6 +35,8 @@ package struct Diagnostic: Sendable, Equatable {
         case notGrouped = "SQL110"
         case misplacedState = "SQL111"
         case unknownTable = "SQL112"
+        case unknownSchema = "SQL113"
+        case unknownField = "SQL114"
         case unknownColumn = "SQL201"
         case inequalityOnMissing = "SQL202"
         case everyMessage = "SQL203"
@@ -51,6 +53,7 @@ package struct Diagnostic: Sendable, Equatable {
         case wordInList = "SQL214"
         case starBehindAlias = "SQL215"
         case lookalikeFilter = "SQL216"
+        case unlistedField = "SQL217"
     }
 
     package let code: Code

@@ -11,11 +11,32 @@ package struct RuleResources: Sendable {
         self.payloads = payloads
     }
 
-    func table(namedBy argument: Expression) -> LookupTable? { Self.text(argument).flatMap { tables[$0] } }
+    /// The function, bound to the table or schemas that a call of it uses; nil if it uses none.
+    func function(named name: String, _ arguments: [Expression]) -> FunctionEntry? {
+        if name == LookupTable.functionName { return Self.text(arguments[0]).flatMap { tables[$0] }?.function }
+        return SchemaFunction(rawValue: name)?.entry(in: payloads, known: try? schema(namedBy: arguments)?.get())
+    }
 
-    /// What is wrong with the arguments of a call of `lookup`.
-    func problem(calling arguments: [Expression]) -> Diagnostic? {
+    /// The schema of a call of a ``SchemaFunction``; nil unless its names are literals.
+    func schema(namedBy arguments: [Expression]) -> Result<NamedSchema, NamedSchema.Problem>? {
+        guard let name = arguments.first.flatMap(Self.text) else { return nil }
+        let message = arguments.count > 2 ? Self.text(arguments[2]) : nil
+        guard message != nil || arguments.count <= 2 || payloads.schemas[name] == nil else { return nil }
+        return Result { () throws(NamedSchema.Problem) in try NamedSchema(name, message: message, in: payloads) }
+    }
+
+    /// What is wrong with the table or schema that a call names.
+    func problem(calling name: String, _ arguments: [Expression]) -> Diagnostic? {
         guard let first = arguments.first else { return nil }
+        if name == LookupTable.functionName { return tableProblem(first, arguments) }
+        guard SchemaFunction(rawValue: name) != nil, case .failure(let problem)? = schema(namedBy: arguments),
+            problem.isOfMessage || Self.text(first).map(isTolerated) != true
+        else { return nil }
+        let span = problem.isOfMessage && arguments.count > 2 ? arguments[2].span : first.span
+        return Diagnostic(.unknownSchema, span, problem.message, hint: problem.hint)
+    }
+
+    private func tableProblem(_ first: Expression, _ arguments: [Expression]) -> Diagnostic? {
         guard let name = Self.text(first) else {
             let problem = "a table name must be a string in single quotes"
             return Diagnostic(.unknownTable, first.span, problem, hint: "write lookup('devices', clientid)")

@@ -49,7 +49,8 @@ import Testing
         _ = try sites.add(key: "north", cells: [.text("north"), .text("Oslo")])
         let (rule, diagnostics) = CompiledRule.compile(
             sql: "SELECT \(expression) as r FROM \"t/#\"", id: "r1",
-            options: CompileOptions(resources: RuleResources(tables: ["sites": sites.finish()])))
+            options: CompileOptions(
+                resources: RuleResources(tables: ["sites": sites.finish()], payloads: try SampleSchemas.catalog())))
         let compiled = try #require(rule, "\(expression): \(diagnostics.map(\.message))")
         let context = EvaluationContext(node: "n1", random: RandomSource(seed: 1))
         context.nowNanoseconds = 1_700_000_000_123_456_789

@@ -4,14 +4,15 @@ import Testing
 @Suite struct `Diagnostics of a statement` {
     @Test func `every problem is shown with its place and a way out`() throws {
         let cases = try TextCases("RuleSQL/diagnostics")
+        let options = try SampleSchemas.options()
         #expect(cases.cases.count > 100)
-        for (one, actual) in try cases.run(output) {
+        for (one, actual) in try cases.run({ output($0, options) }) {
             Issue.record("\(one.name): \(one.input)\nexpected\n\(one.output)\ngot\n\(actual)")
         }
     }
 
-    private func output(_ sql: String) -> String {
-        let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "r")
+    private func output(_ sql: String, _ options: CompileOptions) -> String {
+        let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "r", options: options)
         return (rule == nil ? "rejected\n" : "accepted\n") + diagnostics.map { $0.rendered(in: sql) }.joined()
     }
 

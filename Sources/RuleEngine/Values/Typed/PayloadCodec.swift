@@ -22,6 +22,15 @@ package protocol PayloadCodec: AnyObject, Sendable {
     func reader(of paths: [SlotPath]) -> (any PayloadPathReader)?
 }
 
+extension PayloadCodec {
+    /// The value's encoding as a string in the arena.
+    package func encoded(_ value: Value, in arena: Arena) throws(EvaluationError) -> Value {
+        arena.scratch.removeAll()
+        try encode(value, to: arena.scratch, in: arena)
+        return try arena.string(copying: arena.scratch.bytes)
+    }
+}
+
 /// A constant path into a payload, and the slot that receives its value.
 package struct SlotPath: Sendable {
     /// Never empty.

@@ -1,0 +1,90 @@
+import Buffers
+import RuleEngine
+import Testing
+import Topics
+
+@Suite struct `Rules on typed topics` {
+    /// `battery {level: 7}`, and two spares with the levels 1 and 0.
+    private static let state: [UInt8] = [0x0A, 0x02, 0x08, 0x07, 0x1A, 0x02, 0x08, 0x01, 0x1A, 0x00]
+
+    private func run(_ sql: String, topic: String = "car/1/state", payload: [UInt8] = state) throws -> [String] {
+        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "r", options: try SampleSchemas.options())
+        let rule = try #require(compiled, "\(diagnostics.map(\.message))")
+        let event = DictionaryEvent([("topic", .text(topic)), ("payload", .string(payload))])
+        let context = EvaluationContext(node: "n")
+        let rows = RowList()
+        if case .failed(let error) = rule.evaluate(event, in: context, rows: rows) { return [error.name] }
+        return try (0..<rows.count).map { index in
+            let output = OutputBuffer()
+            try JSON.append(rows[index], to: output)
+            return output.description
+        }
+    }
+
+    @Test(arguments: [
+        ("SELECT payload.battery.level AS r", "7"), ("SELECT payload.top_speed AS r", "0.0"),
+        ("SELECT payload.spares[-1].level AS r", "0"), ("SELECT bin2hexstr(payload) AS r", #""0A0208071A0208011A00""#),
+        ("SELECT map_get('battery.level', payload) AS r", "7"),
+        ("SELECT map_get('battery', json_decode(payload)) AS r", #"{"level":7}"#),
+        ("SELECT schema_check('parts', payload, 'fleet.State') AS r", "true"),
+        ("SELECT schema_check('or' + 'der', '{\"quantity\":0}') AS r", "false"),
+        ("SELECT schema_encode('order', map_put('quantity', 2, map_new())) AS r", #""{\"quantity\":2}""#),
+    ])
+    func `a field reads the decoded payload, and the bare payload is its bytes`(fields: String, value: String) throws {
+        #expect(try run(fields + #" FROM "car/+/state""#) == [#"{"r":\#(value)}"#])
+    }
+
+    @Test func `an alias of the payload and a star are decoded too`() throws {
+        #expect(try run(#"SELECT payload AS p FROM "car/+/state" WHERE p.battery.level = 7"#).count == 1)
+        #expect(try run(#"SELECT payload AS p FROM "car/+/state" WHERE p.battery.level = 8"#).isEmpty)
+        #expect(try run(#"SELECT * FROM "car/+/state" WHERE payload.battery.level = 7"#).first?.hasPrefix("{") == true)
+    }
+
+    @Test func `FOREACH takes a repeated field`() throws {
+        let rows = try run(#"FOREACH payload.spares AS s DO s.level AS level FROM "car/+/state""#)
+        #expect(rows == [#"{"level":1}"#, #"{"level":0}"#])
+    }
+
+    @Test func `one rule reads each topic in its own format`() throws {
+        let sql = ##"SELECT payload.a AS a FROM "#""##
+        #expect(try run(sql, topic: "meter/1", payload: [0xA1, 0x61, 0x61, 0x01]) == [#"{"a":1}"#])
+        #expect(try run(sql, topic: "other", payload: Array(#"{"a":2}"#.utf8)) == [#"{"a":2}"#])
+        #expect(try run(sql, topic: "meter/1", payload: Array(#"{"a":2}"#.utf8)) == ["decode_payload"])
+    }
+
+    @Test func `a value that breaks its JSON Schema is not encoded`() throws {
+        let sql = #"SELECT schema_encode('order', map_put('quantity', 0, map_new())) AS r FROM "car/+/state""#
+        #expect(try run(sql) == ["encode_payload"])
+    }
+
+    @Test(arguments: [#""car/#""#, #""car/+/state", "other""#, #""$events/message_dropped""#])
+    func `a path is not checked where other payloads may come`(from: String) throws {
+        let sql = "SELECT payload.unknown AS r FROM \(from)"
+        #expect(CompiledRule.compile(sql: sql, id: "r", options: try SampleSchemas.options()).diagnostics.isEmpty)
+    }
+
+    @Test func `filters overlap and contain each other as their topics do`() {
+        func all(_ levels: [String]) -> [String] {
+            levels + levels.flatMap { a in levels.flatMap { b in ["\(a)/\(b)"] + levels.map { "\(a)/\(b)/\($0)" } } }
+        }
+        let topics = all(["a", "$b", "c"]).flatMap { [$0, $0 + "/c"] }
+        let filters = all(["a", "$b", "+", "#"]).filter { Array($0.utf8).withUnsafeBytes(TopicSyntax.isFilter) }
+        let matched = filters.map { filter in
+            Set(
+                topics.filter { topic in
+                    Array(filter.utf8).withUnsafeBytes { filter in
+                        Array(topic.utf8).withUnsafeBytes { TopicSyntax.matches(filter: filter, topic: $0) }
+                    }
+                })
+        }
+        for (one, first) in zip(filters, matched) {
+            for (other, second) in zip(filters, matched) {
+                #expect(FilterRelation.overlap(one, other) == !first.isDisjoint(with: second), "\(one) \(other)")
+                // `#` and `+/#` match the same topics, which the relation need not know.
+                if FilterRelation.isSubset(one, of: other) { #expect(first.isSubset(of: second), "\(one) \(other)") }
+            }
+        }
+        #expect(FilterRelation.isSubset("car/1/state", of: "car/+/state"))
+        #expect(FilterRelation.isSubset("car", of: "car/#"))
+    }
+}
