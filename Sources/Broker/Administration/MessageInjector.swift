@@ -26,6 +26,9 @@ package struct MessageInjector: Sendable {
         case accepted(id: String, hadSubscribers: Bool)
         /// The message itself is at fault.
         case invalid(String)
+        /// A declaration or a validation has refused its payload.
+        /// - fault: has member names of the payload.
+        case rejected(String, fault: String)
         /// It may be sent again. Some subscribers may have it already.
         case failed(String)
         /// Nobody has it: the node is overloaded or stopping, or an earlier message has failed.
@@ -194,18 +197,16 @@ package struct MessageInjector: Sendable {
             draft, prepared.properties, publisher, id: shard.context.nextMessageID(), receivedAt: shard.context.wall,
             on: shard)
         shard.counters.injected.add(1)
-        // Bypassing the rules bypasses the retainer, too.
-        let retained =
-            draft.bypassesRules && draft.isRetained
-            ? withExtendedLifetime(message) { shard.retained.retain(message.view) } : []
-        let outcome = shard.pipeline.publish(message, chargedTo: producer)
+        let outcome = shard.pipeline.publish(message, as: draft.bypassesRules ? .replayed : .new, chargedTo: producer)
         effects.formUnion(outcome.storage)
-        switch outcome.rejection {
-        case .invalidTopic: return .invalid("the special topic is invalid")
-        case .delayedStoreFull: return .failed("the delayed message store is full")
-        case nil: break
+        if let rejection = outcome.rejection {
+            return switch rejection {
+            case .invalidTopic: .invalid("the special topic is invalid")
+            case .delayedStoreFull: .failed("the delayed message store is full")
+            case .invalidPayload(_, let fault): .rejected(rejection.explanation, fault: fault)
+            }
         }
-        if retained.union(outcome.storage).contains(.refused), draft.qos > 0 { return notStored }
+        if outcome.storage.contains(.refused), draft.qos > 0 { return notStored }
         return .accepted(id: message.header.id.hex, hadSubscribers: outcome.hadSubscribers)
     }
 

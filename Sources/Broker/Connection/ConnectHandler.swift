@@ -38,6 +38,7 @@ final class ConnectHandler {
     func handleConnect(_ packet: ConnectPacket, from connection: Connection) {
         connection.writer.version = packet.version
         connection.writer.limits.maximumPacketSize = packet.properties.maximumPacketSize.map(Int.init) ?? .max
+        connection.writer.limits.takesReasonStrings = packet.properties.requestProblemInformation ?? true
         connection.terms.isBridge = packet.isBridge
         connection.terms.connectedAt = context.wall
         context.counters.connects.add(1)

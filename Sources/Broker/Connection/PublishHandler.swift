@@ -8,6 +8,7 @@ final class PublishHandler {
     private let context: ShardContext
     private let congestion: Congestion
     private let routes: RouteResolver
+    private let payloads: PayloadStage
     private let pipeline: PublishPipeline
     private let admission: PublishAdmission
     private let topics: SpecialTopics
@@ -17,13 +18,14 @@ final class PublishHandler {
     private let persistence: (any SessionPersistence)?
 
     init(
-        routes: RouteResolver, pipeline: PublishPipeline, admission: PublishAdmission, topics: SpecialTopics,
-        rules: RuleStage,
+        routes: RouteResolver, payloads: PayloadStage, pipeline: PublishPipeline, admission: PublishAdmission,
+        topics: SpecialTopics, rules: RuleStage,
         authorizer: Authorizer, flow: FlowControl, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
         self.routes = routes
+        self.payloads = payloads
         self.pipeline = pipeline
         self.admission = admission
         self.topics = topics
@@ -217,10 +219,16 @@ final class PublishHandler {
         if packet.qos == .exactlyOnce {
             guard try beginExactlyOnce(packet, message, session, connection) else { return }
         }
+        let route = cached ?? routes.read(topic, hash: hash)
         if congestion.mayRefuseMessages, packet.qos != .atMostOnce,
-            wouldBeRefused(packet, topic: dueAt == nil ? topic : nil, hash: hash, cached: cached, session)
+            wouldBeRefused(packet, on: dueAt == nil ? route.takeUnretainedValue() : nil, session)
         {
             return refuseUnstored(packet, session, connection)
+        }
+        connection.reader.countMessage(qos: packet.qos.rawValue)
+        context.counters.countReceived(qos: packet.qos.rawValue)
+        if let failure = route._withUnsafeGuaranteedRef({ payloads.refusal(of: message, on: $0, isFromClient: true) }) {
+            return refuse(packet, for: failure, session, connection)
         }
         if packet.qos == .exactlyOnce, session.isPersistent {
             // The flow is written even if nothing else is. [MQTT-4.1.0-1]
@@ -228,10 +236,8 @@ final class PublishHandler {
             persistence?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
         }
         setExpiry(of: &message, packet)
-        connection.reader.countMessage(qos: packet.qos.rawValue)
-        context.counters.countReceived(qos: packet.qos.rawValue)
         if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
-        let hadSubscribers = forward(message, &publication, hash: hash, cached: cached, connection)
+        let hadSubscribers = forward(message, &publication, on: route, connection)
         if !publication.storage.isEmpty {
             guard awaitStorage(packet, publication, session, connection) else { return }
             if publication.storage.contains(.queued) { return acknowledgeLater(packet, hadSubscribers, connection) }
@@ -273,26 +279,24 @@ final class PublishHandler {
     /// - Returns: whether the topic has subscribers.
     @inline(__always)
     private func forward(
-        _ message: MessageView, _ publication: inout Publication, hash: UInt64, cached: Unmanaged<Route>?,
-        _ connection: Connection
+        _ message: MessageView, _ publication: inout Publication, on route: Unmanaged<Route>, _ connection: Connection
     ) -> Bool {
         guard message.properties.count > 0, PublishView.needsRewriting(message.properties) else {
-            return dispatch(message, &publication, hash: hash, cached: cached, connection)
+            return dispatch(message, &publication, on: route, connection)
         }
         let properties = context.buffers.take()
         defer { context.buffers.giveBack(properties) }
         PublishView.forwardableProperties(of: message.properties, to: properties)
         var message = message
         message.properties = properties.bytes
-        return dispatch(message, &publication, hash: hash, cached: cached, connection)
+        return dispatch(message, &publication, on: route, connection)
     }
 
     @inline(__always)
     private func dispatch(
-        _ message: MessageView, _ publication: inout Publication, hash: UInt64, cached: Unmanaged<Route>?,
-        _ connection: Connection
+        _ message: MessageView, _ publication: inout Publication, on route: Unmanaged<Route>, _ connection: Connection
     ) -> Bool {
-        let hadSubscribers = (cached ?? routes.read(message.topic, hash: hash))._withUnsafeGuaranteedRef { route in
+        let hadSubscribers = route._withUnsafeGuaranteedRef { route in
             if admission.isCongested(route, message) {
                 flow.pause(connection, on: route, isRetained: message.traits.isRetained)
             }
@@ -341,6 +345,29 @@ final class PublishHandler {
         // An error ends the QoS 2 flow and frees its identifier. [MQTT-4.3.3-9]
         if packet.qos == .exactlyOnce, reason.isError { endFlow(of: packet, session) }
         connection.writer.answer(packet, reason)
+    }
+
+    /// MQTT 5 gets 0x99 also before a DISCONNECT, so that it does not send the message again. MQTT 3 can only be
+    /// acknowledged or closed. [MQTT-3.4.2.1] [MQTT-3.5.2.1]
+    @inline(never)
+    private func refuse(_ packet: PublishView, for failure: CheckFailure, _ session: Session, _ connection: Connection)
+    {
+        // Nothing of the flow is stored yet. [MQTT-4.3.3-9]
+        if packet.qos == .exactlyOnce { _ = session.awaitingRelease.remove(packet.packetIdentifier) }
+        if connection.isV5 {
+            connection.writer.answer(packet, .payloadFormatInvalid, because: failure.rejection.fullExplanation)
+        } else if failure.action != .disconnect {
+            connection.writer.answer(packet, .success)
+        }
+        guard failure.action != .disconnect else {
+            return connection.close(
+                reason: "validation_failed", code: .payloadFormatInvalid,
+                detail: "The payload is invalid under \(failure.check.title).")
+        }
+        // The publisher waits for the messages that rules derive from its events.
+        if pipeline.hasDeferred, let obstacle = pipeline.publishDeferred().obstacle {
+            flow.pause(connection, until: obstacle)
+        }
     }
 
     // MARK: QoS 2
@@ -411,12 +438,9 @@ final class PublishHandler {
 
     /// While a disk is full or the session log is unavailable, a message that would be stored is refused before anybody gets it, so that it can be sent
     /// again. The refusal is counted. [MQTT-3.4.2.1]
-    /// - Parameter topic: nil for a delayed message.
+    /// - Parameter route: nil for a delayed message.
     @inline(never)
-    private func wouldBeRefused(
-        _ packet: PublishView, topic: Bytes?, hash: UInt64, cached: Unmanaged<Route>?, _ session: Session
-    ) -> Bool {
-        let route = topic.map { (cached ?? routes.read($0, hash: hash)).takeUnretainedValue() }
+    private func wouldBeRefused(_ packet: PublishView, on route: Route?, _ session: Session) -> Bool {
         let isRefused = persistence?.refuses(
             on: route, qos: packet.qos.rawValue, isRetained: packet.isRetained, hasPayload: packet.payload.count > 0,
             beginsFlow: packet.qos == .exactlyOnce && session.isPersistent)

@@ -47,6 +47,9 @@ final class ShardCounters: Sendable {
     let delayed = Counter()
     let delayedFull = Counter()
     let topicsRefused = Counter()
+    /// Messages on topics with a declaration or a validation.
+    let validationSucceeded = Counter()
+    let validationFailed = Counter()
     let subscriptionsOverQuota = Counter()
     /// Messages that came when the queues of all clients together were full.
     let allQueuesFull = Counter()
@@ -149,6 +152,8 @@ final class ShardCounters: Sendable {
             ("messages.retained.expired", retainedExpired.current),
             ("messages.delayed", delayed.current), ("messages.delayed.refused", delayedFull.current),
             ("messages.dropped.topic_refused", topicsRefused.current),
+            ("messages.validation_succeeded", validationSucceeded.current),
+            ("messages.validation_failed", validationFailed.current),
             ("client.subscribe.quota_exceeded", subscriptionsOverQuota.current),
             ("client.connect", connects.current), ("client.connack.error", connectsRefused.current),
             ("client.send_timeout", sendTimeouts.current),

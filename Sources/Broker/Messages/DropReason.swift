@@ -31,6 +31,8 @@ enum MessageDropReason: Int, CaseIterable {
     case noSubscribers, expired, banned, deleted
     /// A node with subscribers was not linked, or its link went down before it acknowledged the message.
     case nodeDown
+    /// A declaration or a validation has refused its payload.
+    case validationFailed
     // Always 0. Their counters are part of the released interface.
     case nodeQueueFull, nodeRemoved
 
@@ -41,6 +43,7 @@ enum MessageDropReason: Int, CaseIterable {
         case .banned: "banned"
         case .deleted: "deleted"
         case .nodeDown: "node_down"
+        case .validationFailed: "validation_failed"
         case .nodeQueueFull: "node_queue_full"
         case .nodeRemoved: "node_removed"
         }

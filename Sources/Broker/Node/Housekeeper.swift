@@ -24,6 +24,7 @@ final class Housekeeper: @unchecked Sendable {
     private var accessAlarms: Set<String> = []
     private var closedListeners: Set<String> = []
     private var ruleAlarms = RuleAlarms()
+    private var payloadAlarms = PayloadAlarms()
     /// The system clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
 
@@ -57,6 +58,7 @@ final class Housekeeper: @unchecked Sendable {
         updateAccessAlarms()
         updateListenerAlarms()
         ruleAlarms.update(node.core.rules.active.rules, in: node.alarms, now: time.now)
+        payloadAlarms.update(node.core.rules.active.checks, in: node.alarms, now: time.now)
         node.services.losses.update(node.alarms, now: time.now)
         node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {

@@ -32,7 +32,7 @@ final class RuleDistributor: Sendable {
         let before = Set(old.routed.map { ObjectIdentifier($0) })
         router.replaceRules(
             removed: old.routed.filter { !kept.contains(ObjectIdentifier($0)) },
-            added: snapshot.routed.filter { !before.contains(ObjectIdentifier($0)) })
+            added: snapshot.routed.filter { !before.contains(ObjectIdentifier($0)) }, checks: snapshot.checks)
         for shard in shards { shard.execute { $0.install(snapshot) } }
     }
 

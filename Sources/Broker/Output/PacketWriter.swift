@@ -29,6 +29,8 @@ final class PacketWriter {
         /// QoS 1 and 2 messages that may be in flight.
         var receiveMaximum = 0
         var topicAliasMaximum = 0
+        /// Request Problem Information.
+        var takesReasonStrings = true
     }
 
     var version = ProtocolVersion.v5
@@ -159,6 +161,21 @@ final class PacketWriter {
         case .atLeastOnce: acknowledge(.puback, packet.packetIdentifier, reason)
         case .exactlyOnce: acknowledge(.pubrec, packet.packetIdentifier, reason)
         }
+    }
+
+    /// Refuses a PUBLISH, with a Reason String if the client wants one and the packet stays within its limit.
+    /// [MQTT-3.1.2-29] [MQTT-3.4.2-2] [MQTT-3.5.2-2]
+    @inline(never)
+    func answer(_ packet: PublishView, _ reason: ReasonCode, because explanation: @autoclosure () -> String) {
+        assert(reason.isError && version == .v5, "Only MQTT 5 can refuse a message.")
+        guard packet.qos != .atMostOnce, limits.takesReasonStrings else { return answer(packet, reason) }
+        var ack = AckPacket(packetIdentifier: packet.packetIdentifier, reason: reason)
+        // It may have characters of the payload that MQTT forbids.
+        ack.properties.reasonString = String(explanation().unicodeScalars.prefix(1024)).escaped
+        let type: PacketType = packet.qos == .atLeastOnce ? .puback : .pubrec
+        let reply: Packet = type == .puback ? .puback(ack) : .pubrec(ack)
+        guard writeWithinLimit(type, { reply.encode(to: $0, version: .v5) }) else { return answer(packet, reason) }
+        context.counters.failed(.publish)
     }
 
     /// Writes a PUBLISH.

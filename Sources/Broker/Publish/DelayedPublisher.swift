@@ -136,10 +136,8 @@ final class DelayedPublisher {
         } else if let access, message.isPublisherBanned(by: access, wall: context.wall) {
             drops.dropped(message, reason: .banned)
         } else {
-            // It was rewritten before the delay. A rule that delays its own result would never release it.
-            return pipeline.publish(
-                withCurrentSession(message), origin: .delayed, isRewritable: false, chargedTo: producer
-            ).storage
+            return pipeline.publish(withCurrentSession(message), origin: .delayed, as: .due, chargedTo: producer)
+                .storage
         }
         return nil
     }

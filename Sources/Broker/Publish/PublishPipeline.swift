@@ -1,9 +1,9 @@
 import Buffers
 import Topics
 
-/// The path of a message: rules, the retained store, then sessions on this shard, other shards, other nodes and shared
-/// groups. All messages of a publisher take the same path, so they stay in order. [MQTT-4.6.0-5] [MQTT-4.6.0-6]
-/// [MQTT3-4.6.0-5] [MQTT3-4.6.0-6]
+/// The path of a message: payload checks, rules, the retained store, then sessions on this shard, other shards, other nodes
+/// and shared groups. All messages of a publisher take the same path, so they stay in order. [MQTT-4.6.0-5]
+/// [MQTT-4.6.0-6] [MQTT3-4.6.0-5] [MQTT3-4.6.0-6]
 ///
 /// Confined to its shard.
 final class PublishPipeline {
@@ -13,7 +13,7 @@ final class PublishPipeline {
         /// What a derived message has met, and its producer has to wait for.
         var obstacle: PublishAdmission.Obstacle?
         var storage: StorageEffect = []
-        var rejection: TopicRejection?
+        var rejection: MessageRejection?
 
         mutating func add(derived: Outcome) {
             if let met = derived.obstacle { obstacle = PublishAdmission.Obstacle.longer(obstacle, met) }
@@ -22,12 +22,22 @@ final class PublishPipeline {
         }
     }
 
+    /// How a message of the broker itself is published.
+    enum Handling {
+        case new
+        /// It was rewritten and checked before its delay. A second rewrite could delay it again, for ever.
+        case due
+        /// It bypasses the rules, and is retained nevertheless.
+        case replayed
+    }
+
     /// From this payload size, a QoS 0 message crosses shards by reference instead of as a copy.
     private static let minReferencedPayload = 4096
 
     private let context: ShardContext
     private let congestion: Congestion
     private let routes: RouteResolver
+    private let payloads: PayloadStage
     private let rules: RuleStage
     private let admission: PublishAdmission
     private let deferred: DeferredMessages
@@ -41,14 +51,15 @@ final class PublishPipeline {
     private let forwarding: (any NodeForwarding)?
 
     init(
-        routes: RouteResolver, rules: RuleStage, admission: PublishAdmission, topics: SpecialTopics,
-        retained: RetainedPublisher,
+        routes: RouteResolver, payloads: PayloadStage, rules: RuleStage, admission: PublishAdmission,
+        topics: SpecialTopics, retained: RetainedPublisher,
         delivery: Delivery, groups: SharedGroupDispatcher, moves: MovingSessions, outboxes: Outboxes,
         persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
         self.routes = routes
+        self.payloads = payloads
         self.rules = rules
         self.admission = admission
         deferred = rules.deferred
@@ -62,6 +73,7 @@ final class PublishPipeline {
         self.forwarding = forwarding
     }
 
+    /// For a message that ``PayloadStage`` has not refused.
     /// - Returns: whether the topic has subscribers.
     @inline(__always)
     func dispatch(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool {
@@ -128,17 +140,16 @@ final class PublishPipeline {
     /// Publishes a will, a `$SYS` value, or a delayed or injected message.
     /// - Parameters:
     ///   - origin: for its trace.
-    ///   - isRewritable: whether `rewrite` rules apply.
     ///   - queuing: of the message itself. Its derived messages are paced.
     ///   - producer: waits for what the derived messages meet.
     @discardableResult
     func publish(
-        _ message: Message, origin: MessageTracer.Origin? = nil, isRewritable: Bool = true,
+        _ message: Message, origin: MessageTracer.Origin? = nil, as handling: Handling = .new,
         queuing: Congestion.Queuing = .paced, chargedTo producer: PublishAdmission.Producer? = nil
     ) -> Outcome {
         if let origin { rules.tracer.note(message.header.id, from: origin) }
         let outer = exchange(&congestion.queuing, with: queuing)
-        var outcome = publishOne(message, isRewritable: isRewritable)
+        var outcome = publishOne(message, as: handling)
         congestion.queuing = outer
         // The test of its own route finds that again.
         outcome.obstacle = nil
@@ -162,7 +173,7 @@ final class PublishPipeline {
         congestion.queuing = earlier.contains(.queued) ? .always : .paced
         deferred.drain { message, republish in
             if let rejection = republish?.rejection { return topics.report(rejection, of: message) }
-            let outcome = publishOne(message, isRewritable: true)
+            let outcome = publishOne(message, as: .new)
             if outcome.storage.contains(.queued) { congestion.queuing = .always }
             if let republish {
                 if republish.hasReservation { topics.endReservation(of: message) }
@@ -174,8 +185,8 @@ final class PublishPipeline {
         return total
     }
 
-    private func publishOne(_ message: Message, isRewritable: Bool) -> Outcome {
-        let outcome = resolveAndDispatch(message, isRewritable: isRewritable)
+    private func publishOne(_ message: Message, as handling: Handling) -> Outcome {
+        let outcome = resolveAndDispatch(message, as: handling)
         if outcome.storage.contains(.refused) { reportRefusal(of: message, outcome.storage) }
         return outcome
     }
@@ -189,19 +200,30 @@ final class PublishPipeline {
     }
 
     @inline(__always)
-    private func resolveAndDispatch(_ message: Message, isRewritable: Bool) -> Outcome {
+    private func resolveAndDispatch(_ message: Message, as handling: Handling) -> Outcome {
         var message = message
+        var dueAt: Int64?
         if topics.applies(to: message.view.topic) {
-            switch topics.prepare(message, isRewritable: isRewritable) {
-            case .publish(let prepared): message = prepared
-            case .delayed(let storage): return Outcome(storage: storage)
-            case .rejected(let rejection): return Outcome(rejection: rejection)
+            guard case .publish(let prepared, let time) = topics.prepare(message, isRewritable: handling != .due) else {
+                return Outcome(rejection: .invalidTopic)
             }
+            message = prepared
+            dueAt = time
         }
+        defer { withExtendedLifetime(message) {} }
         let view = message.view
         var publication = Publication(message)
         return routes.route(for: view.topic)._withUnsafeGuaranteedRef { route in
-            let hadSubscribers = dispatch(view, &publication, route: route)
+            if handling != .due, let failure = payloads.refusal(of: view, on: route, isFromClient: false) {
+                return Outcome(rejection: failure.rejection)
+            }
+            if let dueAt {
+                return topics.delay(view, until: dueAt).map { Outcome(storage: $0) }
+                    ?? Outcome(rejection: .delayedStoreFull)
+            }
+            let hadSubscribers =
+                handling == .replayed && view.traits.isRetained
+                ? retainAndDeliver(view, &publication, route: route) : dispatch(view, &publication, route: route)
             var outcome = Outcome(hadSubscribers: hadSubscribers, storage: publication.storage)
             if admission.isCongested(route, view) || publication.storage.contains(.broadcast) {
                 var demand = admission.demand(of: route, isRetained: view.traits.isRetained)

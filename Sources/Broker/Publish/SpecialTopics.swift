@@ -12,9 +12,9 @@ final class SpecialTopics: TopicCheck {
 
     /// What becomes of a message of the broker itself.
     enum Preparation {
-        case publish(Message)
-        case delayed(StorageEffect)
-        case rejected(TopicRejection)
+        /// - dueAt: for a delayed message, in milliseconds since 1970.
+        case publish(Message, dueAt: Int64?)
+        case refused
     }
 
     private let context: ShardContext
@@ -144,11 +144,11 @@ final class SpecialTopics: TopicCheck {
     @inline(never)
     func prepare(_ message: Message, isRewritable: Bool) -> Preparation {
         let view = message.view
-        var result = Preparation.publish(message)
+        var result = Preparation.publish(message, dueAt: nil)
         resolve(view.topic, publisher: view.publisher, isRewritable: isRewritable) { resolution in
             guard case .topic(let topic, let dueAt) = resolution else {
                 reportRefused(view)
-                result = .rejected(.invalidTopic)
+                result = .refused
                 return
             }
             let claim = authorizedTopic(view.topic)
@@ -159,22 +159,17 @@ final class SpecialTopics: TopicCheck {
             }
             var changed = view
             changed.topic = topic
-            changed.publisher = publisher
-            withExtendedLifetime(publisher) {
-                if let dueAt {
-                    result = delay(changed, until: dueAt).map { .delayed($0) } ?? .rejected(.delayedStoreFull)
-                } else if topic.baseAddress != view.topic.baseAddress {
-                    result = .publish(Message.make(copying: changed))
-                }
+            if topic.baseAddress != view.topic.baseAddress {
+                result = .publish(Message.make(copying: changed, publisher: publisher), dueAt: dueAt)
             }
         }
         return result
     }
 
-    func reserve(for message: Message) throws(TopicRejection) -> Bool {
+    func reserve(for message: Message) throws(MessageRejection) -> Bool {
         guard applies(to: message.view.topic) else { return false }
         var isDelayed = false
-        try resolve(message.view.topic, publisher: message.view.publisher) { resolution throws(TopicRejection) in
+        try resolve(message.view.topic, publisher: message.view.publisher) { resolution throws(MessageRejection) in
             guard case .topic(_, let dueAt) = resolution else { throw .invalidTopic }
             isDelayed = dueAt != nil
         }
@@ -186,7 +181,7 @@ final class SpecialTopics: TopicCheck {
 
     /// Counts a message that ``reserve(for:)`` has rejected, and raises its event.
     @inline(never)
-    func report(_ rejection: TopicRejection, of message: Message) {
+    func report(_ rejection: MessageRejection, of message: Message) {
         var view = message.view
         defer { withExtendedLifetime(message) {} }
         guard rejection == .delayedStoreFull else { return reportRefused(view) }

@@ -117,6 +117,8 @@ final class Route {
     private(set) var groups: [GroupSnapshot] = []
     /// The rules of this topic, joined so that one scan of the payload serves them all; nil without rules.
     private(set) var rules: RuleSetRunner?
+    /// The topic's declaration and validations; nil without any.
+    private(set) var checks: TopicChecks?
     /// Not an array, whose reference would be counted for each message.
     private var storage = UnsafeMutableBufferPointer<LocalTarget>(start: nil, count: 0)
     private var targetCount = 0
@@ -137,7 +139,10 @@ final class Route {
     }
 
     /// Moves the draft's content here, and leaves the draft empty.
-    func assign(_ draft: inout RouteDraft, number: UInt64, generation: UInt64, rules: RuleSetRunner?) {
+    func assign(
+        _ draft: inout RouteDraft, number: UInt64, generation: UInt64, rules: RuleSetRunner?, checks: TopicChecks?
+    ) {
+        self.checks = checks
         (self.number, self.generation, epoch, self.rules) = (number, generation, draft.epoch, rules)
         (remoteShards, liveShards) = (draft.remoteShards, draft.liveShards)
         (remoteNodes, liveNodes, storedQoS) = (draft.remoteNodes, draft.liveNodes, draft.storedQoS)

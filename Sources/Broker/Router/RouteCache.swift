@@ -29,7 +29,7 @@ struct RouteCache: ~Copyable {
     private let recentMisses = UnsafeMutableBufferPointer<UInt16>.allocate(capacity: slots)
     private let transient = (0..<transientRoutes).map { _ in Route() }
     private var draft = RouteDraft()
-    private var ruleSets = RuleSetCache()
+    private var matches = RouteMatches()
     /// Also numbers the routes.
     private var misses: UInt64 = 0
 
@@ -63,7 +63,7 @@ struct RouteCache: ~Copyable {
         misses += 1
         // Read first, so that a change during the match invalidates the entry.
         let (wild, exact) = (router.wildGeneration.load(ordering: .acquiring), router.exactGeneration(hash))
-        router.match(topic, on: shard, into: &draft, rules: &ruleSets)
+        router.match(topic, on: shard, into: &draft, matches: &matches)
         let route: Route
         if let slot = slotForCaching(topic, hash: hash, wild: wild) {
             route = store(topic, in: slot)
@@ -71,7 +71,9 @@ struct RouteCache: ~Copyable {
         } else {
             route = transient[Int(truncatingIfNeeded: misses) & (Self.transientRoutes - 1)]
         }
-        route.assign(&draft, number: misses, generation: wild &+ exact, rules: ruleSets.runner(makeRunner))
+        let checks = matches.checks.runner { TopicChecks($0, shard: shard) }
+        route.assign(
+            &draft, number: misses, generation: wild &+ exact, rules: matches.rules.runner(makeRunner), checks: checks)
         return route
     }
 
@@ -85,7 +87,7 @@ struct RouteCache: ~Copyable {
     mutating func removeAll() {
         for slot in entries.indices { remove(slot) }
         clearTransient()
-        ruleSets = RuleSetCache()
+        matches = RouteMatches()
     }
 
     @inline(__always)
@@ -138,6 +140,6 @@ struct RouteCache: ~Copyable {
 
     private mutating func clearTransient() {
         draft = RouteDraft()
-        for route in transient { route.assign(&draft, number: 0, generation: 0, rules: nil) }
+        for route in transient { route.assign(&draft, number: 0, generation: 0, rules: nil, checks: nil) }
     }
 }

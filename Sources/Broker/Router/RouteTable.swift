@@ -11,6 +11,7 @@ final class RouteTable {
             case session(Unmanaged<Session>, DeliveryOptions)
             case group(Unmanaged<SharedGroup>)
             case rule(Unmanaged<InstalledRule>)
+            case check(Unmanaged<InstalledCheck>)
             case nodes(Unmanaged<RemoteSubscribers>)
             /// Persistent sessions on any node, as the session log says.
             case stored(qos: UInt8)
@@ -28,8 +29,9 @@ final class RouteTable {
     private var epoch: UInt64 = 1
     private var subscriptionCount = 0
     private var sharedSubscriptionCount = 0
-    /// By filter, the number of rules that have it.
+    /// By filter, the number of rules and payload checks that have it.
     private var ruleFilters: [String: Int] = [:]
+    private var checks: [InstalledCheck] = []
 
     // MARK: Reading
 
@@ -37,7 +39,7 @@ final class RouteTable {
     @inline(__always)
     func match(
         _ topic: Bytes, on shard: Int, reachable: UInt64, into draft: inout RouteDraft,
-        rules: inout RuleSetCache
+        matches: inout RouteMatches
     ) {
         draft.epoch = epoch
         index.match(topic) { element in
@@ -65,10 +67,12 @@ final class RouteTable {
                 draft.liveNodes |= nodes & reachable & ~stored
                 if nodes & ~reachable & ~stored != 0 { draft.hasUnreachableSubscribers = true }
             case .stored(let qos): draft.addStored(qos: qos)
-            case .rule(let rule): rules.add(rule)
+            case .rule(let rule): matches.rules.add(rule)
+            case .check(let check): matches.checks.add(check)
             }
         }
-        rules.finish(isSystemTopic: topic.starts(with: "$SYS/".utf8))
+        matches.rules.finish(isSystemTopic: topic.starts(with: "$SYS/".utf8))
+        matches.checks.finish(isSystemTopic: false)
     }
 
     /// Each session once.
@@ -87,7 +91,7 @@ final class RouteTable {
 
     func group(number: UInt32) -> SharedGroup? { groupsByNumber[number] }
 
-    /// A filter counts as one topic, unless only rules have it.
+    /// A filter counts as one topic, unless only rules and payload checks have it.
     var counts: (topics: Int, subscriptions: Int, shared: Int) {
         let onlyOfRules = ruleFilters.count { filter, rules in withBytes(filter) { index.count(filter: $0) } == rules }
         return (index.filterCount - onlyOfRules, subscriptionCount, sharedSubscriptionCount)
@@ -106,7 +110,7 @@ final class RouteTable {
                     let group = unretained.takeUnretainedValue()
                     let remote = group.remote.reduce(0 as UInt64) { $0 | 1 << UInt64($1.slot) }
                     routes.append(("$share/\(group.key.group)/\(text)", remote, !group.members.isEmpty))
-                case .rule, .stored: break
+                case .rule, .check, .stored: break
                 }
             }
             if nodes != 0 || isHere { routes.append((text, nodes, isHere)) }
@@ -148,20 +152,28 @@ final class RouteTable {
     }
 
     func replaceRules(removed: [InstalledRule], added: [InstalledRule]) {
-        for rule in removed {
-            for filter in rule.filters {
-                let count = withBytes(filter) { index.remove(filter: $0) { $0.owner === rule } }
-                let left = ruleFilters[filter, default: 0] - count
-                ruleFilters[filter] = left > 0 ? left : nil
-            }
+        for rule in removed { remove(rule, from: rule.filters) }
+        for rule in added { insert(Element(target: .rule(.passUnretained(rule)), owner: rule), at: rule.filters) }
+    }
+
+    func replaceChecks(with added: [InstalledCheck]) {
+        for check in exchange(&checks, with: added) { remove(check, from: check.filters) }
+        for check in added { insert(Element(target: .check(.passUnretained(check)), owner: check), at: check.filters) }
+    }
+
+    /// For a rule or a check, like the next.
+    private func insert(_ element: Element, at filters: [String]) {
+        for filter in filters {
+            withBytes(filter) { index.insert(element, filter: $0) }
+            ruleFilters[filter, default: 0] += 1
         }
-        for rule in added {
-            for filter in rule.filters {
-                withBytes(filter) {
-                    index.insert(Element(target: .rule(.passUnretained(rule)), owner: rule), filter: $0)
-                }
-                ruleFilters[filter, default: 0] += 1
-            }
+    }
+
+    private func remove(_ owner: AnyObject, from filters: [String]) {
+        for filter in filters {
+            let count = withBytes(filter) { index.remove(filter: $0) { $0.owner === owner } }
+            let left = ruleFilters[filter, default: 0] - count
+            ruleFilters[filter] = left > 0 ? left : nil
         }
     }
 

@@ -4,8 +4,8 @@ import Sessions
 import Synchronization
 import Topics
 
-/// Finds the subscriptions, shared groups, other nodes and rules of a topic. One index per node holds them all, so a
-/// publish pays for one lookup. Shards match at the same time, through their ``RouteCache``.
+/// Finds the subscriptions, shared groups, other nodes, rules and payload checks of a topic. One index per node holds
+/// them all, so a publish pays for one lookup. Shards match at the same time, through their ``RouteCache``.
 ///
 /// Invalidation: a filter without wildcards advances one of 4,096 generations, chosen by its hash. A filter with
 /// wildcards advances the one that all cached routes carry.
@@ -85,9 +85,13 @@ final class Router: @unchecked Sendable {
         for subscription in session.subscriptions.values { links.advertiseAgain(subscription) }
     }
 
-    /// Changes the rules in force in one step.
-    func replaceRules(removed: [InstalledRule], added: [InstalledRule]) {
-        lock.write { table.replaceRules(removed: removed, added: added) }
+    /// Changes the active rules and payload checks in one step.
+    /// - Parameter checks: all of them.
+    func replaceRules(removed: [InstalledRule], added: [InstalledRule], checks: [InstalledCheck]) {
+        lock.write {
+            table.replaceRules(removed: removed, added: added)
+            table.replaceChecks(with: checks)
+        }
         wildGeneration.wrappingAdd(1, ordering: .acquiringAndReleasing)
         for slot in 0..<Self.generationCount {
             exactGenerations[slot].wrappingAdd(1, ordering: .acquiringAndReleasing)
@@ -184,10 +188,10 @@ final class Router: @unchecked Sendable {
     }
 
     /// Fills an empty draft with the topic's route, as that shard sees it. In a tick of that shard.
-    func match(_ topic: Bytes, on shard: Int, into draft: inout RouteDraft, rules: inout RuleSetCache) {
+    func match(_ topic: Bytes, on shard: Int, into draft: inout RouteDraft, matches: inout RouteMatches) {
         let reachable = reachableNodes.load(ordering: .acquiring)
         lock.read(on: shard) {
-            table.match(topic, on: shard, reachable: reachable, into: &draft, rules: &rules)
+            table.match(topic, on: shard, reachable: reachable, into: &draft, matches: &matches)
         }
         draft.joinTargets()
     }

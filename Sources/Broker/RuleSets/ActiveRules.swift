@@ -165,8 +165,13 @@ package final class ActiveRules: Sendable {
                     letters: runtime.queues.deadLetters.rules
                 ) { [log = ruleState.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
+                let checks = InstalledCheck.all(
+                    loaded.definition.payloads.declarations, loaded.definition.validations,
+                    replacing: distributor.active.checks)
                 activator.activate(
-                    RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs),
+                    RuleSnapshot(
+                        rules: state.rules, checks: checks,
+                        generation: generation.map { Int($0.number) } ?? state.installs),
                     of: loaded, version, installed: { installation.confirmEdits() }, drained: { installation.confirm() }
                 )
                 sources.install(
@@ -270,4 +275,7 @@ package final class ActiveRules: Sendable {
 
     /// In the order of the files.
     package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }
+
+    /// The declarations, and then the validations.
+    package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }
 }

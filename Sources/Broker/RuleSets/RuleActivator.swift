@@ -75,7 +75,8 @@ struct RuleActivator {
         let deadline = runtime.now + Self.removalTimeout
         let done = runtime.makeSemaphore()
         let rest = RuleSnapshot(
-            rules: active.rules.filter { rule in !removed.contains { $0 === rule } }, generation: active.generation)
+            rules: active.rules.filter { rule in !removed.contains { $0 === rule } }, checks: active.checks,
+            generation: active.generation)
         activate(rest, of: loaded, version, drained: { done.signal() })
         guard done.wait(milliseconds: Int(Self.removalTimeout)) else { return }
         distributor.settle()

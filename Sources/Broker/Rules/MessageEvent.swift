@@ -11,6 +11,8 @@ final class MessageEvent: EventColumns {
     var receiver: Publisher?
     var delivery = DeliveryTraits(qos: 0, isRetained: false)
     var reason: StaticString = ""
+    /// Set only for `schema.validation_failed`.
+    var failure: CheckFailure?
     /// Of the acknowledgement, encoded.
     var acknowledgement = Bytes(start: nil, count: 0)
 
@@ -72,7 +74,8 @@ final class MessageEvent: EventColumns {
     }
 
     private func otherValue(of column: Column, _ arena: Arena) throws(EvaluationError) -> Value {
-        switch column {
+        if let failure { return try value(of: column, about: failure, arena) }
+        return switch column {
         case Self.fromClientID: receiver == nil ? .undefined : message.publisher?.clientIDValue ?? .undefined
         case Self.fromUsername: receiver == nil ? .undefined : message.publisher?.usernameValue ?? .undefined
         case Self.reasonColumn: kind == .messageDropped || kind == .deliveryDropped ? .atom(reason) : .undefined
@@ -84,6 +87,24 @@ final class MessageEvent: EventColumns {
         }
     }
 
+    private func value(of column: Column, about failure: CheckFailure, _ arena: Arena) throws(EvaluationError) -> Value
+    {
+        switch column {
+        case Self.validation: try arena.string(failure.check.name)
+        case Self.kindColumn: .atom(failure.check.kind)
+        case Self.action: .atom(try arena.string(failure.action.rawValue).bytes)
+        case Self.path: try arena.string(failure.fault.path)
+        case Self.reasonColumn: try arena.string(failure.fault.reason)
+        case Self.offset: failure.fault.offset.map { .integer($0) } ?? .undefined
+        default: .undefined
+        }
+    }
+
+    private static let validation = Column("validation")
+    private static let kindColumn = Column("kind")
+    private static let action = Column("action")
+    private static let path = Column("path")
+    private static let offset = Column("offset")
     private static let fromClientID = Column("from_clientid")
     private static let fromUsername = Column("from_username")
     private static let reasonColumn = Column("reason")
@@ -98,6 +119,7 @@ final class MessageEvent: EventColumns {
         case .messageAcked: .atom("message.acked")
         case .messageDropped: .atom("message.dropped")
         case .deliveryDropped: .atom("delivery.dropped")
+        case .schemaValidationFailed: .atom("schema.validation_failed")
         default: .atom("message.publish")
         }
     }

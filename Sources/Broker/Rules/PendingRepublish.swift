@@ -8,15 +8,15 @@ struct PendingRepublish {
     /// The store of delayed messages keeps room for the message.
     var hasReservation = false
     /// The rule has counted this failure already, so the message is only reported as dropped.
-    var rejection: TopicRejection?
+    var rejection: MessageRejection?
 
     /// - Parameter wall: milliseconds since 1970.
-    func count(_ storage: StorageEffect, rejection: TopicRejection?, at wall: Int64) {
+    func count(_ storage: StorageEffect, rejection: MessageRejection?, at wall: Int64) {
         guard rejection != nil || storage.contains(.refused) else {
             return counters.republished[action].success.add(1)
         }
         counters.republished[action].failed.add(1)
-        let reason = rejection?.explanation ?? "cannot store the message: \(storage.refusalReason)"
+        let reason = rejection?.fullExplanation ?? "cannot store the message: \(storage.refusalReason)"
         counters.note(
             .badArgument(function: "republish", reason: reason), in: .republish, of: RowEvent(timestamp: wall))
     }

@@ -113,7 +113,7 @@ final class Republisher {
         var republish = republish
         let isChained = parent?.traits.hops ?? 0 > 0
         if let topics {
-            do throws(TopicRejection) {
+            do throws(MessageRejection) {
                 republish.hasReservation = try topics.reserve(for: child)
             } catch {
                 republish.rejection = error

@@ -68,6 +68,16 @@ final class RuleEvents {
         evaluator.run(set, kind: .notice, about: message)
     }
 
+    func validationFailed(_ message: MessageView, _ failure: CheckFailure) {
+        guard let set = sets[.schemaValidationFailed], !isIgnored(message) else { return }
+        window.evaluateBacklog()
+        event.failure = failure
+        event.kind = .schemaValidationFailed
+        event.receiver = nil
+        evaluator.run(set, kind: .notice, about: message)
+        event.failure = nil
+    }
+
     func messageDelivered(_ message: MessageView, as delivery: DeliveryTraits, session: Session) {
         guard let set = sets[.messageDelivered], !isIgnored(message) else { return }
         run(set, kind: .messageDelivered, message, delivery, session)

@@ -68,6 +68,12 @@ final class RuleSetRunner {
         congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
     }
 
+    /// The archives that its rules write to, each once.
+    private(set) lazy var archiveSinks = runners.flatMap(\.rule.directWorkers).reduce(into: [SinkHandle]()) {
+        found, sink in
+        if sink.archiveKey != 0, !found.contains(where: { $0 === sink }) { found.append(sink) }
+    }
+
     var isOverfull: Bool { congestibleSinks.contains(where: \.isOverfull) }
 
     deinit { members.deallocate() }

@@ -5,6 +5,7 @@ import RuleState
 /// The rules in force, as one immutable value. The node publishes it; each shard keeps its own reference.
 final class RuleSnapshot: Sendable {
     let rules: [InstalledRule]
+    let checks: [InstalledCheck]
     let byEvent: [EventName: [InstalledRule]]
     /// By the source's id.
     let bySource: [String: [InstalledRule]]
@@ -12,10 +13,11 @@ final class RuleSnapshot: Sendable {
     let generation: Int
     private let byID: [String: InstalledRule]
 
-    init(rules: [InstalledRule], generation: Int = 0) {
+    init(rules: [InstalledRule], checks: [InstalledCheck], generation: Int = 0) {
         byID = Dictionary(rules.map { ($0.id, $0) }) { first, _ in first }
         self.generation = generation
         self.rules = rules
+        self.checks = checks
         var byEvent: [EventName: [InstalledRule]] = [:]
         var bySource: [String: [InstalledRule]] = [:]
         for rule in rules where rule.isEnabled {
@@ -42,5 +44,5 @@ final class RuleSnapshot: Sendable {
 
     func rule(_ id: String) -> InstalledRule? { byID[id] }
 
-    static let empty = RuleSnapshot(rules: [])
+    static let empty = RuleSnapshot(rules: [], checks: [])
 }

@@ -1,18 +1,26 @@
-/// Why a message of the broker itself cannot be published on its topic.
-enum TopicRejection: Error {
+/// Why a message cannot be published.
+enum MessageRejection: Error, Equatable {
     case invalidTopic, delayedStoreFull
+    /// By a declaration or a validation.
+    case invalidPayload(check: String, fault: String)
 
     var explanation: String {
         switch self {
         case .invalidTopic: "the $delayed prefix or the rewritten topic is invalid"
         case .delayedStoreFull: "the store of delayed messages is full"
+        case .invalidPayload(let check, _): "the payload is invalid under \(check)"
         }
+    }
+
+    /// Only for those who may see payloads: a fault has their member names.
+    var fullExplanation: String {
+        if case .invalidPayload(_, let fault) = self { "\(explanation): \(fault)" } else { explanation }
     }
 }
 
 /// What a republish action asks of the publish pipeline before it defers a message.
 protocol TopicCheck: AnyObject {
-    /// Ensures that the message will not be rejected. It raises no event, so it may be called during an evaluation.
+    /// Ensures that the message will not be rejected for its topic. It raises no event, so it may be called during an evaluation.
     /// - Returns: whether it has reserved room for a delayed message, until that is published.
-    func reserve(for message: Message) throws(TopicRejection) -> Bool
+    func reserve(for message: Message) throws(MessageRejection) -> Bool
 }

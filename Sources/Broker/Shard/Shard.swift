@@ -27,6 +27,7 @@ final class Shard: @unchecked Sendable {
     let delivery: Delivery
     let groups: SharedGroupDispatcher
     let routes: RouteResolver
+    let payloads: PayloadStage
     let topics: SpecialTopics
     let retained: RetainedPublisher
     let admission: PublishAdmission
@@ -79,6 +80,7 @@ final class Shard: @unchecked Sendable {
             persistence: persistence, forwarding: forwarding, context: context)
 
         routes = RouteResolver(shard: context.index, router: router, rules: rules.sets)
+        payloads = PayloadStage(routes: routes, rules: rules, drops: drops, context: context)
         topics = try SpecialTopics(
             delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
         rules.republisher.topics = topics
@@ -89,9 +91,9 @@ final class Shard: @unchecked Sendable {
             rules: rules, outboxes: outboxes, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
             context: context)
         pipeline = PublishPipeline(
-            routes: routes, rules: rules, admission: admission, topics: topics, retained: retained, delivery: delivery,
-            groups: groups,
-            moves: moves, outboxes: outboxes, persistence: persistence, forwarding: forwarding, context: context)
+            routes: routes, payloads: payloads, rules: rules, admission: admission, topics: topics, retained: retained,
+            delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, persistence: persistence,
+            forwarding: forwarding, context: context)
         delayed = DelayedPublisher(
             store: node.delayed, registry: registry, access: access, routes: routes, pipeline: pipeline,
             admission: admission, drops: drops,
@@ -140,9 +142,8 @@ final class Shard: @unchecked Sendable {
                 context: context),
             authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission,
             publishes: PublishHandler(
-                routes: routes, pipeline: pipeline, admission: admission, topics: topics, rules: rules,
-                authorizer: authorizer, flow: flow,
-                persistence: persistence, context: context),
+                routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
+                rules: rules, authorizer: authorizer, flow: flow, persistence: persistence, context: context),
             acknowledgements: AcknowledgementHandler(
                 delivery: delivery, rules: rules.events, persistence: persistence, context: context),
             subscriptions: subscriptions, connections: connections, flow: flow, delivery: delivery,

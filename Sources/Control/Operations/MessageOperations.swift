@@ -49,6 +49,7 @@ package struct PublishResult: ControlMessage {
     package static let noSubscribers = 0x10
     package static let failed = 0x83
     package static let invalid = 0x90
+    package static let invalidPayload = 0x99
 }
 
 package struct RetainedRecord: ControlMessage {
@@ -131,7 +132,8 @@ package enum MessageOperations {
         deleteDelayed, exclusive, deleteExclusive,
     ]
 
-    /// If one message is invalid, none is published. Messages are not changes, so they are not audited.
+    /// If no client could have sent one of the messages, none is published; a rejected payload concerns only its own.
+    /// Messages are not changes, so they are not audited.
     package static let publish = ControlOperation<[PublishRequest], [PublishResult]>.query("publish", .publish) {
         plane, _, requests in
         guard requests.count <= maxBulk else {
@@ -149,6 +151,8 @@ package enum MessageOperations {
             case .accepted(let id, false):
                 PublishResult(id: id, reasonCode: PublishResult.noSubscribers, message: "no_matching_subscribers")
             case .invalid(let reason): PublishResult(reasonCode: PublishResult.invalid, message: reason)
+            case .rejected(let reason, let fault):
+                PublishResult(reasonCode: PublishResult.invalidPayload, message: "\(reason): \(fault)")
             case .failed(let reason): PublishResult(reasonCode: PublishResult.failed, message: reason)
             case .notSent:
                 PublishResult(reasonCode: PublishResult.failed, message: "the node is overloaded or stopping")

@@ -41,6 +41,7 @@ package enum SQLVocabulary {
         case .messageAcked: "Message acknowledged"
         case .messageDropped: "Message dropped"
         case .deliveryDropped: "Delivery dropped"
+        case .schemaValidationFailed: "Schema validation failed"
         case .clientConnected: "Client connected"
         case .clientDisconnected: "Client disconnected"
         case .clientConnack: "Connection acknowledged"

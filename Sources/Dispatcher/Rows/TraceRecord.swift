@@ -27,6 +27,8 @@ package enum TraceResult: String, Sendable {
     case delayed
     /// Of no rule: the message is a client's will.
     case will
+    /// Of a declaration or a validation, with `on_invalid` as the step's action.
+    case invalid
     /// Stands for steps beyond a record's limit.
     case omitted
     /// Of a rule's state; see ``StateStep``.
@@ -78,6 +80,13 @@ package enum TraceRecord {
     package static func append(state id: SourceMessageID, at milliseconds: Int64, steps: Bytes, to output: OutputBuffer)
     {
         append(id, at: milliseconds, event: "state", generation: 0, parent: .none, steps: steps, to: output)
+    }
+
+    /// - Parameter steps: one that is ``TraceResult/invalid``.
+    package static func append(
+        validation id: SourceMessageID, at milliseconds: Int64, steps: Bytes, to output: OutputBuffer
+    ) {
+        append(id, at: milliseconds, event: "validation", generation: 0, parent: .none, steps: steps, to: output)
     }
 
     @inline(__always)

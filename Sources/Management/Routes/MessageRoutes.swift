@@ -82,9 +82,9 @@ enum MessageRoutes {
 
     private static func status(_ results: [PublishResult]) -> Int {
         let codes = Set(results.map(\.reasonCode))
-        return codes.contains(PublishResult.failed)
-            ? 503
-            : codes.contains(PublishResult.invalid) ? 400 : codes.contains(PublishResult.noSubscribers) ? 202 : 200
+        if codes.contains(PublishResult.failed) { return 503 }
+        if codes.contains(PublishResult.invalid) || codes.contains(PublishResult.invalidPayload) { return 400 }
+        return codes.contains(PublishResult.noSubscribers) ? 202 : 200
     }
 
     private static func routes(_ request: APIRequest, filter: String?) throws -> [TopicRoute] {

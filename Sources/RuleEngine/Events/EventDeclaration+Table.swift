@@ -66,13 +66,13 @@ extension EventDeclaration {
             delivered + [EventColumn("puback_props", .object, "The acknowledgement's properties.")]),
         EventDeclaration(
             .messageDropped, ["$events/message_dropped", "$events/message/dropped"],
-            "A message had no subscribers, or its copy for another node was dropped.",
+            "A message had no subscribers or was refused, or its copy for another node was dropped.",
             words: [
                 (
                     "reason",
                     [
                         "no_subscribers", "receive_maximum_exceeded", "topic_refused", "delayed_full", "expired",
-                        "banned", "deleted", "node_down", "node_queue_full", "node_removed",
+                        "banned", "deleted", "node_down", "node_queue_full", "node_removed", "validation_failed",
                     ]
                 )
             ],
@@ -91,6 +91,18 @@ extension EventDeclaration {
                 )
             ],
             delivered + [EventColumn("reason", .word, "Why.")]),
+        EventDeclaration(
+            .schemaValidationFailed, ["$events/schema_validation_failed", "$events/schema_validation/failed"],
+            "A message's payload was invalid; once for each declaration or validation that it has failed.",
+            words: [("kind", ["declaration", "validation"]), ("action", ["pass", "reject", "disconnect"])],
+            published + [
+                EventColumn("validation", .text, "The name of the declaration or validation."),
+                EventColumn("kind", .word, "Which of the two it is."),
+                EventColumn("action", .word, "What was done with the message."),
+                EventColumn("path", .text, "The failing member, such as `items[2].sku`; empty for the whole payload."),
+                EventColumn("reason", .text, "What is wrong, in a sentence."),
+                EventColumn("offset", .integer, optional: true, "Where a malformed payload is damaged, in bytes."),
+            ]),
     ]
 
     // MARK: Clients
@@ -140,7 +152,7 @@ extension EventDeclaration {
                         "normal", "disconnect_with_will_message", "kicked", "discarded", "takenover",
                         "keepalive_timeout", "tcp_closed", "server_shutdown", "node_down", "send_timeout",
                         "frame_too_large", "malformed_packet", "protocol_error", "topic_name_invalid",
-                        "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized",
+                        "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized", "validation_failed",
                     ]
                 )
             ],

@@ -6,6 +6,7 @@ package enum EventName: String, Sendable, CaseIterable {
     case messageAcked = "message.acked"
     case messageDropped = "message.dropped"
     case deliveryDropped = "delivery.dropped"
+    case schemaValidationFailed = "schema.validation_failed"
     case clientConnected = "client.connected"
     case clientDisconnected = "client.disconnected"
     case clientConnack = "client.connack"
@@ -47,28 +48,10 @@ extension EventName {
     }
 }
 
-/// Events of EMQX that come from features which do not exist here: known by name, so that the answer says why.
-enum AbsentEvent: CaseIterable {
-    case schemaValidationFailed
-    case messageTransformationFailed
+/// EMQX's event of message transformation, which does not exist here: known by name, so that the answer says why.
+enum AbsentEvent {
+    static let feature = "message transformation"
+    private static let topics = ["$events/message_transformation_failed", "$events/message_transformation/failed"]
 
-    var topics: [String] {
-        switch self {
-        case .schemaValidationFailed:
-            ["$events/schema_validation_failed", "$events/schema_validation/failed"]
-        case .messageTransformationFailed:
-            ["$events/message_transformation_failed", "$events/message_transformation/failed"]
-        }
-    }
-
-    var feature: String {
-        switch self {
-        case .schemaValidationFailed: "schema validation"
-        case .messageTransformationFailed: "message transformation"
-        }
-    }
-
-    static func matching(filter: String) -> AbsentEvent? {
-        allCases.first { $0.topics.contains { RuleTopic.matches(filter: filter, topic: $0) } }
-    }
+    static func matches(filter: String) -> Bool { topics.contains { RuleTopic.matches(filter: filter, topic: $0) } }
 }

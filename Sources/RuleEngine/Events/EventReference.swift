@@ -23,8 +23,8 @@ package enum EventReference {
         * **Wildcards** select every event with a matching spelling: `$events/#` is every event, `$events/session/+` both session
           events, `$events/+` all that have a one-level spelling. They never match publishes. EMQX supports them since 5.10.
         * **Refused**, each with its own message (`SQL103`, `SQL104`): unknown event names, sources other than MQTT,
-          `$events/message_publish` (publishes are selected by topic), and the events of schema validation and message
-          transformation, which do not exist here.
+          `$events/message_publish` (publishes are selected by topic), and the event of message transformation, which does not
+          exist here.
         * `$SYS/…` messages trigger no message event while `rule_engine.ignore_sys_message` is true, the default.
         * A column of the kind *word* is a string in output and for `=`; `IN` and `is_str` do not treat it as one. A column
           marked *may be missing* is undefined in some events. Properties are objects keyed by their MQTT names, such as

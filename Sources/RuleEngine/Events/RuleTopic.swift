@@ -95,8 +95,8 @@ extension RuleTopic {
 
     /// Why no event goes by this name or filter.
     private static func absence(of text: String, _ span: Range<Int>) -> Diagnostic {
-        if let absent = AbsentEvent.matching(filter: text) {
-            let problem = "`\(text)` never occurs: there is no \(absent.feature)"
+        if AbsentEvent.matches(filter: text) {
+            let problem = "`\(text)` never occurs: there is no \(AbsentEvent.feature)"
             return Diagnostic(.unknownEvent, span, problem)
         }
         if publishTopics.contains(text) {

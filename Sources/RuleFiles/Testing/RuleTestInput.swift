@@ -133,6 +133,13 @@ enum RuleTestInput {
         case .bridgeMessage: columns["event"] = word(RuleTopic.sourcePrefix + (source ?? "mqtt:test"))
         case .messageDropped: columns["reason"] = word("no_subscribers")
         case .deliveryDropped: columns["reason"] = word("queue_full")
+        case .schemaValidationFailed:
+            columns["validation"] = text("test")
+            columns["kind"] = word("declaration")
+            columns["action"] = word("reject")
+            columns["path"] = text("")
+            columns["reason"] = text("the payload is not JSON")
+            columns["offset"] = .integer(0)
         case .clientDisconnected: columns["reason"] = word("normal")
         case .clientCheckAuthnComplete: columns["reason_code"] = text("success")
         default: break

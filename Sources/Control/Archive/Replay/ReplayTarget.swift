@@ -163,10 +163,9 @@ struct ReplayTarget: Sendable {
                 if case .failed(let reason) = result { outcome.failure = reason }
                 if case .notSent = result { break }
                 guard outcome.failure == nil else { break }
-                if case .invalid(let reason) = result {
-                    outcome.refusals.append(reason)
-                } else {
-                    accepted.append(message)
+                switch result {
+                case .invalid(let reason), .rejected(let reason, _): outcome.refusals.append(reason)
+                default: accepted.append(message)
                 }
                 outcome.handled += 1
             }
