@@ -61,7 +61,6 @@ package struct MessageReplayer: Sendable {
 
     /// Milliseconds for which one request waits for its turn.
     private static let maxWait: Int64 = 5000
-    private static let everything = CompiledRule.compile(sql: "SELECT * FROM \"#\"", id: "replay").rule
 
     private let node: BrokerNode
 
@@ -150,6 +149,7 @@ package struct MessageReplayer: Sendable {
     package func replay(_ messages: [Original], to target: Target, replay: UInt64) throws(Failure) -> Receipt {
         let rules = rules(target)
         if case .rule = target, rules.isEmpty { throw .invalidTarget }
+        let everything = Self.statement(for: target)
         return try commit(target) { shard, receipt in
             var used: [String: InstalledRule] = [:]
             for original in messages {
@@ -158,7 +158,7 @@ package struct MessageReplayer: Sendable {
                     high: stableHash(text: original.id, seed: replay), low: stableHash(text: original.id, seed: ~replay)
                 )
                 withExtendedLifetime(message) {
-                    if case .sink(let worker) = target, let everything = Self.everything {
+                    if case .sink(let worker) = target, let everything {
                         return shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker, id: key)
                     }
                     let taking = rules.filter { $0.takes(topic: message.view.topic) }
@@ -214,6 +214,13 @@ package struct MessageReplayer: Sendable {
         }
         guard let receipt = try? call.wait(milliseconds: 10_000) else { throw .notCommitted }
         return receipt
+    }
+
+    /// What makes the rows of a sink that gets messages without a rule; nil for other targets.
+    private static func statement(for target: Target) -> CompiledRule? {
+        guard case .sink(let worker) = target else { return nil }
+        let options = CompileOptions(resources: RuleResources(payloads: worker.payloads))
+        return CompiledRule.compile(sql: "SELECT * FROM \"#\"", id: "replay", options: options).rule
     }
 
     private static func message(_ original: Original, on shard: Shard) -> Message {

@@ -148,7 +148,7 @@ package final class ActiveRules: Sendable {
                 changes.backlog = runtime.queues.preview(manifest)
                 let bridges = BridgePlan(loaded.definition).sessions
                 sources.sessions.reserve(bridges)
-                let installation = runtime.install(manifest, sinks: sinks)
+                let installation = runtime.install(manifest, sinks: sinks, payloads: loaded.definition.payloads)
                 let senders = Dictionary(bridges.flatMap { plan in plan.actions.map { ($0, plan.senders) } }) { $1 }
                 for queue in runtime.queues.queues { queue.senders = senders[queue.action.id] ?? .all }
                 changes.failures.merge(installation.failures) { $1 }

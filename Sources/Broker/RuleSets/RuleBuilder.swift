@@ -16,6 +16,7 @@ struct RuleBuilder {
     /// By id.
     private let inlineActions: [String: ActionDefinition]
     private let letterStore: RuleLetterStore
+    private let payloads: PayloadCatalog
     private let channel: (StatefulRule) -> StateChannel
 
     init(
@@ -31,6 +32,7 @@ struct RuleBuilder {
         self.generation = generation
         inlineActions = Dictionary(set.actions.filter { $0.owner != nil }.map { ($0.id, $0) }) { first, _ in first }
         letterStore = letters
+        payloads = set.payloads
     }
 
     /// Unchanged rules are the same objects as in `previous`, with their counters.
@@ -52,13 +54,15 @@ struct RuleBuilder {
         return rules
     }
 
-    /// Changes with the rule and with each sink that it uses.
+    /// Changes with the rule, with each sink that it uses, and with the formats that it may republish in.
     private func contentHash(_ definition: RuleDefinition) -> String {
         var ids = definition.actions.compactMap { use in if case .action(let id) = use.kind { id } else { nil } }
         for handling in definition.actions.map(\.onError) + [definition.onError] {
             if case .deadLetter(let id) = handling { ids.append(id) }
         }
-        return ids.reduce(definition.content.hash) {
+        let republishes = definition.actions.contains { if case .republish = $0.kind { true } else { false } }
+        let formats = republishes ? payloads.declarations.filter { $0.codec != nil }.map(\.contentHash) : []
+        return ids.reduce(definition.content.hash + formats.joined()) {
             $0 + (disabled.contains($1) ? "off" : sinks[$1].map { "\($0.queue.action.content)" } ?? "")
         }
     }
@@ -80,7 +84,8 @@ struct RuleBuilder {
             let letter = deadLetter(item.onError, definition, place: -2 - place)
             switch item.kind {
             case .republish(let arguments):
-                action = .republish(InstalledRepublish(arguments, ruleID: definition.id), name: item.name)
+                let republish = InstalledRepublish(arguments, ruleID: definition.id, payloads: payloads)
+                action = .republish(republish, name: item.name)
             case .action(let id):
                 guard !disabled.contains(id) else {
                     actions.append(.disabled(name: item.name))
@@ -133,9 +138,8 @@ struct RuleBuilder {
         -> InstalledDeadLetter?
     {
         guard case .deadLetter(let id) = handling, let sink = sinks[id] else { return nil }
-        // An event that makes a rule fail often has a binary payload. It is counted apart from the rule's other uses
-        // of the same sink.
-        let encoding = definition.payloadEncoding == .utf8 ? .auto : definition.payloadEncoding
+        // It is counted apart from the rule's other uses of the same sink.
+        let encoding = definition.payloadEncoding.forErrors
         let use = sink.use(
             ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: encoding, place: place,
             generation: generation)

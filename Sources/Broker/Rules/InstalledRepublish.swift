@@ -7,8 +7,8 @@ struct InstalledRepublish: Sendable {
     let action: RepublishAction
     private let hasConstantResponseTopic: Bool
 
-    init(_ arguments: RepublishArguments, ruleID: String) {
-        action = RepublishAction(arguments, ruleID: ruleID)
+    init(_ arguments: RepublishArguments, ruleID: String, payloads: PayloadCatalog) {
+        action = RepublishAction(arguments, ruleID: ruleID, payloads: payloads)
         hasConstantResponseTopic = arguments.mqttProperties.allSatisfy { name, value in
             name != "Response-Topic" || Template.compile(value, extensions: arguments.extensions).constant != nil
         }

@@ -118,7 +118,7 @@ final class RuleEvaluator {
         event.result = result
         do throws(EvaluationError) {
             if let error = result.error { throw error }
-            let row = try result.row(in: context.arena)
+            let row = try result.row(of: runner.rule.compiled, in: context.arena)
             runner.counters.rows.add(1)
             actions.run(runner, row: row, number: 0, event: event, message: message)
             if failures.hasFailedRows {

@@ -94,7 +94,7 @@ final class RuleReplayer {
         let event: any EventColumns = original ?? resultEvent
         func act() {
             do throws(EvaluationError) {
-                let row = try result.row(in: context.arena)
+                let row = try result.row(of: runner.rule.compiled, in: context.arena)
                 actions.run(runner, row: row, number: 0, event: event, message: message)
                 if failures.hasFailedRows {
                     failures.endRows(of: runner, .result(row), event: event, message: message)
@@ -130,6 +130,7 @@ final class RuleReplayer {
     private func replay(_ event: FailedEvent, through rule: InstalledRule) -> String? {
         if let failed = event.rows, case .result(let row) = failed.source {
             writer.begin(event.record, kind: .result)
+            rule.compiled.rowPayloads?.declare(in: row, topic: event.message.topic, context.arena)
             return replay([(0, row)], of: event, failed, .result(row), through: rule)
         }
         guard event.kind == .message else {

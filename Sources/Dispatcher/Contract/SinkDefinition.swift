@@ -106,11 +106,11 @@ final class SinkVersion: Sendable {
     var settings: WorkerSettings { definition.worker }
 
     /// - Parameter content: see ``ActionIdentity/content``.
-    init(_ definition: SinkDefinition, content: UInt64, destination: UInt64) {
+    init(_ definition: SinkDefinition, content: UInt64, destination: UInt64, catalog: ActiveCatalog) {
         self.destination = destination
         self.definition = definition
         format = RowFormat(
             definition.renderer, settings: definition.worker, content: content, origin: definition.originHash,
-            unpack: definition.unpack)
+            unpack: definition.unpack, catalog: catalog)
     }
 }

@@ -49,7 +49,7 @@ final class DeadLetterForwarder {
 
     /// The original row with one more member, `dead_letter`.
     private func row(of letter: DeadLetter, _ origin: RowOrigin) throws(EvaluationError) -> Value? {
-        guard let row = try origin.row(in: arena), row.kind == .object else { return nil }
+        guard let row = try origin.row(in: arena, outlets.catalog), row.kind == .object else { return nil }
         func member(_ name: String, _ value: Value) throws(EvaluationError) -> Member {
             Member(key: try arena.string(name).bytes, value: value)
         }
@@ -69,7 +69,8 @@ final class DeadLetterForwarder {
         let templates = TemplateContext(
             arena: arena, eventMilliseconds: frame.eventMilliseconds, ruleID: letter.ruleID,
             undefinedAs: origin.undefinedAs)
-        let action = RepublishAction(arguments, ruleID: letter.ruleID)
+        if arena.keepsBytes { templates.payloadEncoding = origin.payloadEncoding }
+        let action = RepublishAction(arguments, ruleID: letter.ruleID, payloads: outlets.catalog.current)
         guard let made = try action.message(row: row, event: RepublishEvent(), context: templates) else { return nil }
         return try OutgoingMessage(copying: made, .deadLetter, ruleID: letter.ruleID, of: frame)
     }

@@ -10,6 +10,7 @@ struct DeadLetterOutlets: Sendable {
     let queueInjector: @Sendable (ActionQueue) -> RowInjector?
     /// Of the running archives.
     let archives: @Sendable () -> [RowInjector]
+    let catalog = ActiveCatalog()
 
     var recorder: OutcomeRecorder { OutcomeRecorder(runtime: queues.runtime, archives: archives) }
 }

@@ -25,6 +25,7 @@ final class DeadLetterRouter {
     private let inbox: SinkInbox
     private let queues: RowQueues
     private let forwarder: DeadLetterForwarder
+    private let catalog: ActiveCatalog
     private var forwarded: CommitQueue<(Entry, [OutgoingMessage])>
     private var forwardedBytes = 0
     /// The WAL has refused them.
@@ -44,6 +45,7 @@ final class DeadLetterRouter {
         self.lease = lease
         self.inbox = inbox
         queues = outlets.queues
+        catalog = outlets.catalog
         forwarded = CommitQueue(queues)
         forwarder = DeadLetterForwarder(definition.deadLetterTargets, inbox: inbox, outlets: outlets)
     }
@@ -181,8 +183,8 @@ final class DeadLetterRouter {
         arena.reset()
         let origin = RowOrigin(frame)
         let json = OutputBuffer()
-        guard let row = try? origin.row(in: arena),
-            (try? JSON.append(row, to: json, undefinedAs: origin.undefinedAs, limit: arena.limit)) != nil
+        guard let row = try? origin.row(in: arena, catalog),
+            (try? arena.appendJSON(row, to: json, undefinedAs: origin.undefinedAs)) != nil
         else { return nil }
         return RequestPreview(body: Array(json.bytes.prefix(Self.maxShownBytes)))
     }

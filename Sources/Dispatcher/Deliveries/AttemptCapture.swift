@@ -22,6 +22,8 @@ package struct AttemptCapture: Sendable {
     private let origin: (storage: RowStorage, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding)
     private let eventMilliseconds: Int64
     private var row: Range<Int>?
+    /// See ``PayloadMarks``.
+    private var payloadMarks = 0..<0
     /// Nil without a request.
     private var describe: Describer?
     private var target = 0..<0
@@ -40,8 +42,12 @@ package struct AttemptCapture: Sendable {
         let isBodyRow =
             keepsRow && request?.body?.baseAddress == origin.row.baseAddress && bodyCount <= origin.row.count
         let headCount = request.map { $0.target.count + $0.headers.count } ?? 0
-        bytes.reserveCapacity((keepsRow ? origin.row.count : 0) + headCount + (isBodyRow ? 0 : bodyCount))
-        if keepsRow { row = keep(origin.row) }
+        bytes.reserveCapacity(
+            (keepsRow ? origin.row.count + origin.payloadMarks.count : 0) + headCount + (isBodyRow ? 0 : bodyCount))
+        if keepsRow {
+            row = keep(origin.row)
+            payloadMarks = keep(origin.payloadMarks)
+        }
         guard let request else { return }
         describe = request.describe
         target = keep(request.target)
@@ -87,10 +93,14 @@ package struct AttemptCapture: Sendable {
         let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
         var event = RowEvent(timestamp: eventMilliseconds)
         event.messageID = messageID
-        let failure = bytes[row].withUnsafeBytes { bytes -> EvaluationError? in
+        let failure = bytes.withUnsafeBytes { all -> EvaluationError? in
+            let bytes = Bytes(rebasing: all[row])
             do throws(EvaluationError) {
                 guard let value = try origin.storage.decode(bytes, in: arena) else {
                     preconditionFailure("The row was kept.")
+                }
+                try PayloadMarks.declare(Bytes(rebasing: all[payloadMarks]), of: value, in: arena) {
+                    format.catalog.current
                 }
                 // Decoding and encoding could change the text of a number.
                 let body = origin.storage == .body && format.storage == .body ? bytes : nil

@@ -92,7 +92,7 @@ package final class SinkAppender {
             try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: output)
             lastFrame = isDropped ? nil : mark
         } catch {
-            append(unrendered: row, use, event, error, to: output)
+            append(unrendered: row, use, event, error, in: context.arena, to: output)
             context.actionFailure = error
         }
         if event.requiredEpoch != 0, isStored, !isDropped, output.count > mark {
@@ -129,13 +129,15 @@ package final class SinkAppender {
 
     @inline(never)
     private func append(
-        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, _ error: EvaluationError, to output: OutputBuffer
+        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, _ error: EvaluationError, in arena: Arena,
+        to output: OutputBuffer
     ) {
         let reason = encoder.reason(for: error)
         tally.lastError = reason
         if use.hasErrorAction || archiveKey != 0 { failedID = lastID }
         guard !use.hasErrorAction else { return tally.passToErrorAction(use.index) }
-        encoder.append(unrendered: row, use, event, id: event.deliveryID ?? lastID, reason: reason, to: output)
+        encoder.append(
+            unrendered: row, use, event, id: event.deliveryID ?? lastID, reason: reason, in: arena, to: output)
         chunk.hasUnrendered = true
     }
 

@@ -119,7 +119,7 @@ final class ReplyRouter {
             deliveryID: frame.id.text, undefinedAs: origin.undefinedAs)
         context.payloadEncoding = origin.payloadEncoding
         do throws(EvaluationError) {
-            let selected = renderer.readsRow ? try origin.row(in: arena) : nil
+            let selected = renderer.readsRow ? try origin.row(in: arena, outlets.catalog) : nil
             let reply = try renderer.reply(
                 to: request, row: selected ?? .emptyObject, response: row.response, cause: row.failure?.cause,
                 context: context)

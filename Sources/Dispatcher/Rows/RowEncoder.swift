@@ -50,7 +50,7 @@ final class RowEncoder {
 
     /// Appends a frame that holds the row, and in place of a request the reason why it cannot be rendered.
     func append(
-        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, reason: String,
+        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, reason: String, in arena: Arena,
         to output: OutputBuffer
     ) {
         var header = RowHeader(
@@ -68,7 +68,7 @@ final class RowEncoder {
         // A row that is too large or nested too deeply for a copy leaves a dead letter without it.
         for kept in [renderer.redacts ? nil : row, nil] {
             output.truncate(to: mark + header.bodyEnd)
-            let isCopied = (try? origin.append(kept, as: .copy, use, to: output)) != nil
+            let isCopied = (try? origin.append(kept, as: .copy, use, in: arena, to: output)) != nil
             if isCopied, output.count - mark <= EvaluationLimits.maxRowBytes { break }
         }
         output.endFrame(at: mark, header, trace: origin.trace)
@@ -135,7 +135,9 @@ final class RowEncoder {
         templates?.failedField = nil
         let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
         do throws(EvaluationError) {
-            guard let row = try origin.row(in: arena) else { preconditionFailure("The frame holds its row.") }
+            guard let row = try origin.row(in: arena, format.catalog) else {
+                preconditionFailure("The frame holds its row.")
+            }
             // Decoding and encoding could change the text of a number.
             let body = origin.storage == .body && storage == .body ? frame.body : nil
             try append(row, use, replacing: frame, origin: origin, body: body, in: arena, to: output)
@@ -205,9 +207,9 @@ final class RowEncoder {
             if storage != .none {
                 let isInexact =
                     storage == .body
-                    && (use.payloadEncoding != .utf8
+                    && (templates.encodesPayloads
                         || Self.hasReplacement(Bytes(rebasing: output.bytes[bodyStart...])))
-                try origin.append(row, as: isInexact ? .copy : storage, use, to: output)
+                try origin.append(row, as: isInexact ? .copy : storage, use, in: arena, to: output)
                 header.flags.insert(.hasOrigin)
             }
             guard output.count - mark <= EvaluationLimits.maxRowBytes else { throw .memoryLimit }

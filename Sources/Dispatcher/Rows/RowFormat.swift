@@ -13,11 +13,13 @@ final class RowFormat: Sendable {
     let constantTarget: [UInt8]?
     /// Nil for an archive.
     let unpack: RowUnpacker?
+    let catalog: ActiveCatalog
 
     init(
         _ renderer: any RowRenderer, settings: WorkerSettings, content: UInt64, origin: UInt64,
-        unpack: RowUnpacker?
+        unpack: RowUnpacker?, catalog: ActiveCatalog
     ) {
+        self.catalog = catalog
         self.unpack = unpack
         self.renderer = renderer
         order = settings.order

@@ -28,9 +28,9 @@ package enum RowStorage: UInt8, Sendable {
 ///
 ///     message id (16) · row length (4) · row storage (1) · undefined as null (1) · payload encoding (1) ·
 ///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8) ·
-///     [1 · length (4, little-endian) · reply request]
+///     [1 · length (4, little-endian) · reply request] · [2 · length (4, little-endian) · payload marks]
 ///
-/// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the reply request.
+/// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets.
 struct RowOrigin {
     var messageID = SourceMessageID.none
     var storage = RowStorage.none
@@ -46,10 +46,12 @@ struct RowOrigin {
     /// Stored apart, at the frame's end, and also without an origin.
     var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
+    /// See ``PayloadMarks``.
+    private(set) var payloadMarks = Bytes(start: nil, count: 0)
 
     private static let size = 24
     /// The stored number of each encoding. Append only.
-    private static let encodings: [PayloadEncoding] = [.utf8, .auto, .base64, .hex]
+    private static let encodings: [PayloadEncoding] = [.utf8, .auto, .base64, .hex, .decoded]
 
     init(_ event: RowEvent) {
         messageID = event.messageID
@@ -80,13 +82,21 @@ struct RowOrigin {
         if bytes.count >= end + 8, number(at: end) != 0 { requeuedAt = Int64(bitPattern: number(at: end)) }
         if bytes.count >= end + 24 { keys = (number(at: end + 8), number(at: end + 16)) }
         // Padding is zero.
-        guard bytes.count > end + 24, bytes[end + 24] == 1 else { return }
-        var rest = StoredReader(Bytes(rebasing: bytes[(end + 25)...]))
-        replyRequest = rest.counted()
+        guard bytes.count > end + 24 else { return }
+        var rest = StoredReader(Bytes(rebasing: bytes[(end + 24)...]))
+        var part = rest.byte()
+        if part == 1 {
+            replyRequest = rest.counted()
+            part = rest.isAtEnd ? 0 : rest.byte()
+        }
+        if part == 2 { payloadMarks = rest.counted() }
     }
 
-    /// - Parameter row: nil for an empty copy, which no version decodes.
-    func append(_ row: Value?, as storage: RowStorage, _ use: RuleUse, to output: OutputBuffer) throws(EvaluationError)
+    /// - Parameters:
+    ///   - row: nil for an empty copy, which no version decodes.
+    ///   - arena: knows the row's payloads.
+    func append(_ row: Value?, as storage: RowStorage, _ use: RuleUse, in arena: Arena, to output: OutputBuffer)
+        throws(EvaluationError)
     {
         let mark = output.count
         output.append(bigEndian: messageID.high)
@@ -106,11 +116,20 @@ struct RowOrigin {
         guard let keys else { return }
         output.append(bigEndian: keys.client)
         output.append(bigEndian: keys.topic)
-        guard !replyRequest.isEmpty else { return }
-        output.append(UInt8(1))
-        output.append(counted: replyRequest)
+        if !replyRequest.isEmpty {
+            output.append(UInt8(1))
+            output.append(counted: replyRequest)
+        }
+        guard arena.keepsBytes, storage == .copy, let row else { return }
+        output.append(UInt8(2))
+        PayloadMarks.append(of: row, in: arena, to: output)
     }
 
+    /// Also declares the row's payloads to the arena.
     /// - Returns: nil if the frame does not hold its row.
-    func row(in arena: Arena) throws(EvaluationError) -> Value? { try storage.decode(row, in: arena) }
+    func row(in arena: Arena, _ catalog: ActiveCatalog) throws(EvaluationError) -> Value? {
+        guard let row = try storage.decode(row, in: arena) else { return nil }
+        try PayloadMarks.declare(payloadMarks, of: row, in: arena) { catalog.current }
+        return row
+    }
 }

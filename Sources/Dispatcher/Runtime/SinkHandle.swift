@@ -58,6 +58,9 @@ package final class SinkHandle: Sendable {
     /// For rows that a replay gives to the sink without a rule.
     package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
 
+    /// The payload formats of the active rule set.
+    package var payloads: PayloadCatalog { version.format.catalog.current }
+
     /// For a rule's rows that are given to the sink again, and are counted apart from its own.
     package func replayUse(like use: RuleUse) -> RuleUse {
         injector.use(

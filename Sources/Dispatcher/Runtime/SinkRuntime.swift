@@ -1,6 +1,7 @@
 import Buffers
 package import Logging
 package import RowQueue
+package import RuleEngine
 import Synchronization
 
 /// An action's sink that has passed its check and has a thread to run on. Any thread.
@@ -99,9 +100,14 @@ package final class SinkRuntime: Sendable {
     }
 
     /// Gives each queue its action's sink. The rows of a queue without an action become dead letters.
-    /// - Parameter sinks: for each action of the manifest; nil if it is disabled or cannot run.
-    package func install(_ manifest: RuleManifest, sinks: [PreparedSink?]) -> Installation {
+    /// - Parameters:
+    ///   - sinks: for each action of the manifest; nil if it is disabled or cannot run.
+    ///   - payloads: the formats of the payloads in queued rows.
+    package func install(_ manifest: RuleManifest, sinks: [PreparedSink?], payloads: PayloadCatalog = .empty)
+        -> Installation
+    {
         state.withLock { state in
+            outlets.catalog.current = payloads
             let actionQueues = queues.install(manifest)
             state.handles.removeAll { $0.control.lostRows != nil }
             var indexes = Dictionary(state.handles.enumerated().map { (ObjectIdentifier($1.queue), $0) }) { $1 }
@@ -139,7 +145,8 @@ package final class SinkRuntime: Sendable {
     ) throws(SinkFailure) -> SinkHandle {
         let ownLoop = sink.ownLoop.withLock { $0.take() }
         defer { ownLoop?.stop() }
-        let version = SinkVersion(sink.definition, content: action.content, destination: action.destination)
+        let version = SinkVersion(
+            sink.definition, content: action.content, destination: action.destination, catalog: outlets.catalog)
         if let index {
             let known = state.handles[index]
             if known.id == sink.definition.id, known.version.format.content == action.content,

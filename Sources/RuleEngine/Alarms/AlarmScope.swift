@@ -62,7 +62,9 @@ struct AlarmScope {
     private func fails(_ event: StoredRowEvent, ignoringWhere: Bool = false) -> Bool {
         guard let program = rule.compiled.state?.alarm else { return false }
         return [program.whenExclusion, ignoringWhere ? nil : program.exclusion].contains { statement in
-            statement.flatMap { try? context.evaluate($0, event, at: context.clock.now) } == true
+            guard let statement else { return false }
+            context.payloads?.declare(in: event.row, topic: event.source.topic, context.arena)
+            return (try? context.evaluate(statement, event, at: context.clock.now)) == true
         }
     }
 
@@ -104,8 +106,8 @@ struct AlarmScope {
 
 /// A row's members as columns, with the client and the topic of its message.
 private final class StoredRowEvent: EventColumns {
-    private let row: Value
-    private let source: InputSource
+    let row: Value
+    let source: InputSource
     private let known: Set<String>?
 
     /// - Parameter known: the columns that have a value; nil for all.

@@ -20,7 +20,7 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         keys = context.makeStore(next == nil ? .keys : .cells)
         shape = program.shape
         depth = shape.depth
-        event = OperatorEvent(count: shape.columns.count)
+        event = OperatorEvent(count: shape.columns.count, payloadColumns: shape.payloadColumns)
         templates = TemplateContext(arena: context.arena, ruleID: rule.compiled.id)
     }
 
@@ -37,6 +37,9 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         for (index, source) in shape.columns.enumerated() {
             event.values[index] =
                 if case .captured(let capture) = source { values[shape.argumentCount + capture] } else { .undefined }
+        }
+        if let payloads = context.payloads {
+            event.declaration = payloads.declaration(of: InputSource(input.source).topic)
         }
         let slot = keys.index.find(input.key)
         // A copy, since the stored state is replaced before the row is made.
@@ -64,7 +67,9 @@ final class AnalyticLogic: InputStage, InheritingLogic {
             return
         }
         buffer.removeAll()
-        try next.layout.append(context.rows, from: 0, InputSource(input.source), templates, to: buffer)
+        try context.reading(context.rows[0], of: input.source) { () throws(EvaluationError) in
+            try next.layout.append(context.rows, from: 0, InputSource(input.source), templates, to: buffer)
+        }
         var parts = StoredReader(buffer.bytes)
         var derived = input
         derived.key = parts.counted()

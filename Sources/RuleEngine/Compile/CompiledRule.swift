@@ -28,6 +28,10 @@ package final class CompiledRule: @unchecked Sendable {
     package let declarations: [PayloadDeclaration]
     /// Whether one of them has a binary format.
     let mayBeTyped: Bool
+    /// See ``CodecFunctions``.
+    private(set) var callsCodecs = false
+    /// Nil unless its rows may hold binary data of a payload format.
+    package private(set) var rowPayloads: RowPayloads?
     /// See ``ExpressionHasher/fingerprint(of:inputs:condition:)``.
     private(set) var fingerprint: UInt64 = 0
     /// Set for a stateful statement. It then selects the values that the state operator takes, not rows.
@@ -86,6 +90,8 @@ package final class CompiledRule: @unchecked Sendable {
             let state = if let split { try parts.compile(split) } else { StateProgram?.none }
             compiler.order += parts.steps
             let rule = try CompiledRule(sql, id, topics, program, compiler, options, state: state)
+            rule.callsCodecs = CodecFunctions.areCalled(by: statement)
+            rule.rowPayloads = RowPayloads(rule)
             rule.fingerprint =
                 split?.fingerprint
                 ?? ExpressionHasher.fingerprint(of: statement, inputs: [], condition: statement.condition)
@@ -193,6 +199,7 @@ package final class CompiledRule: @unchecked Sendable {
         let frame = context.frame
         let before = rows.count
         if let map { frame.pathMap = map }
+        context.arena.typedPayload.keepsBytes = callsCodecs
         if usesEvent { context.event = event }
         defer {
             frame.end()

@@ -8,6 +8,15 @@ package struct OriginTracer: Sendable {
         package let span: Range<Int>
     }
 
+    /// A step into a payload.
+    package struct PayloadRead: Sendable {
+        /// From the payload's root.
+        package let keys: [String]
+        /// Whether it decodes bytes that the rule's state has kept.
+        package let isKept: Bool
+        package let span: Range<Int>
+    }
+
     /// A number that takes the place of an earlier value which `lag` does not have.
     package struct LagDefault: Sendable {
         package let value: Range<Int>
@@ -19,6 +28,7 @@ package struct OriginTracer: Sendable {
     private static let recalling: Set<StateFunction> = [.firstValue, .lastValue, .lag, .latest]
 
     package private(set) var columnReads: [ColumnRead] = []
+    package private(set) var payloadReads: [PayloadRead] = []
     private(set) var lagDefaults: [LagDefault] = []
     var names: NamedOrigins
     /// Whether the names are the members of a finished row.
@@ -93,12 +103,26 @@ package struct OriginTracer: Sendable {
     private mutating func member(_ keys: ArraySlice<String>, of origin: ValueOrigin, at span: Range<Int>) -> ValueOrigin
     {
         guard let key = keys.first else { return origin }
+        let content = decoded(Array(keys), of: origin.content, at: span)
         switch origin.kind {
-        case .path(let path): return origin.with(.path(path + keys))
+        case .path(let path): return origin.with(.path(path + keys), content)
         case .tableRow(let tables): columnReads.append(ColumnRead(tables: tables, column: key, span: span))
         default: break
         }
-        return origin.with(.computed)
+        return origin.with(.computed, content)
+    }
+
+    private mutating func decoded(_ keys: [String], of content: ValueOrigin.Content, at span: Range<Int>)
+        -> ValueOrigin.Content
+    {
+        let read: PayloadRead
+        switch content {
+        case .payload(let isKept): read = PayloadRead(keys: keys, isKept: isKept, span: span)
+        case .decoded(let start): read = PayloadRead(keys: start + keys, isKept: false, span: span)
+        case .other, .encoded: return .other
+        }
+        payloadReads.append(read)
+        return .decoded(read.keys)
     }
 
     // MARK: Calls
@@ -122,17 +146,21 @@ package struct OriginTracer: Sendable {
             return result.with(member(keys[...], of: origins[1], at: arguments[0].span).kind)
         case ("mget", let key?) where arguments.count > 1:
             return result.with(member([key], of: origins[1], at: arguments[0].span).kind)
+        case ("json_decode", _):
+            guard let bytes = origins.first?.content, case .payload = bytes else { return result }
+            return result.with(.computed, decoded([], of: bytes, at: call.span))
+        case _ where CodecFunctions.encoders.contains(name): return result.with(.computed, .encoded)
         case ("coalesce", _), ("coalesce_ne", _): return .oneOf(origins)
         case ("int", _), ("float", _): return result.with(origins.first?.kind ?? .computed)
         case ("window_start", _): return ValueOrigin(kind: .windowStart, isStateful: true)
         case ("window_end", _): return ValueOrigin(kind: .windowEnd, isStateful: true)
         default:
-            guard call.stateFunction.map(Self.recalling.contains) == true,
-                case .tableRow(let tables)? = origins.first?.kind
-            else {
+            guard call.stateFunction.map(Self.recalling.contains) == true, let value = origins.first else {
                 return result
             }
-            return result.with(.tableRow(tables))
+            if case .tableRow = value.kind { return result.with(value.kind) }
+            return result.with(
+                .computed, value.content == .payload(isKept: false) ? .payload(isKept: true) : value.content)
         }
     }
 

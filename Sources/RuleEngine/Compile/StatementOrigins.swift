@@ -11,6 +11,7 @@ package struct StatementOrigins: Sendable {
     package private(set) var grouping: Key?
     package private(set) var partition: Key?
     package private(set) var columnReads: [OriginTracer.ColumnRead] = []
+    package private(set) var payloadReads: [OriginTracer.PayloadRead] = []
     package private(set) var lagDefaults: [OriginTracer.LagDefault] = []
     /// The call of `tumblingwindow` or `hoppingwindow`, whose bounds do not depend on the messages.
     package private(set) var alignedWindow: Range<Int>?
@@ -21,6 +22,8 @@ package struct StatementOrigins: Sendable {
     package var overInput: OriginTracer { OriginTracer(scope.stateless, isOverRow: false) }
     /// For templates and conditions over the rows.
     package var overRow: OriginTracer { OriginTracer(row, isOverRow: true) }
+    /// The places in a row that hold a payload's bytes.
+    var payloadPaths: [[String]] { row.payloadPaths }
 
     package init(_ rule: CompiledRule) {
         guard let statement = Parser.parse(rule.sql).statement else { preconditionFailure("A compiled rule parses.") }
@@ -32,6 +35,7 @@ package struct StatementOrigins: Sendable {
         tracer.names = scope.stateless
         traceKeys(of: statement, &tracer)
         columnReads = tracer.columnReads
+        payloadReads = tracer.payloadReads
         lagDefaults = tracer.lagDefaults
     }
 

@@ -12,7 +12,19 @@ package struct ValueOrigin: Sendable {
         case windowEnd
     }
 
+    /// What a value has to do with binary formats.
+    package enum Content: Sendable, Equatable {
+        case other
+        /// A payload's bytes: the event's, or those that the rule's state has kept of a message.
+        case payload(isKept: Bool)
+        /// What these keys lead to in a decoded payload.
+        case decoded([String])
+        /// The result of a function such as `cbor_encode`.
+        case encoded
+    }
+
     package var kind = Kind.computed
+    package var content = Content.other
     /// The event's columns and the impure functions whose values it is made of. The conditions of a CASE do not count,
     /// since they only choose among its results.
     package var inputs: Set<String> = []
@@ -20,7 +32,9 @@ package struct ValueOrigin: Sendable {
 
     package static let constant = ValueOrigin()
 
-    static func column(_ name: String) -> ValueOrigin { ValueOrigin(kind: .path([name]), inputs: [name]) }
+    static func column(_ name: String) -> ValueOrigin {
+        ValueOrigin(kind: .path([name]), content: name == "payload" ? .payload(isKept: false) : .other, inputs: [name])
+    }
 
     /// A value that is computed from all of the parts.
     package static func combining(_ parts: [ValueOrigin]) -> ValueOrigin {
@@ -30,6 +44,8 @@ package struct ValueOrigin: Sendable {
     /// A value that is one of the choices. Constants among them are fallbacks.
     static func oneOf(_ choices: [ValueOrigin]) -> ValueOrigin {
         var origin = combining(choices)
+        let contents = choices.filter { !$0.inputs.isEmpty }.map(\.content)
+        if let first = contents.first, contents.allSatisfy({ $0 == first }) { origin.content = first }
         var tables: Set<String> = []
         for choice in choices {
             if case .tableRow(let names) = choice.kind {
@@ -42,7 +58,9 @@ package struct ValueOrigin: Sendable {
         return origin
     }
 
-    func with(_ kind: Kind) -> ValueOrigin { ValueOrigin(kind: kind, inputs: inputs, isStateful: isStateful) }
+    func with(_ kind: Kind, _ content: Content = .other) -> ValueOrigin {
+        ValueOrigin(kind: kind, content: content, inputs: inputs, isStateful: isStateful)
+    }
 }
 
 /// What the names of an expression stand for.
@@ -58,6 +76,7 @@ struct NamedOrigins: Sendable {
         guard !keys.isEmpty else { return written[name] = [[]: origin] }
         var root = find(name, []).origin
         root.inputs.formUnion(origin.inputs)
+        root.content = .other
         written[name, default: [:]][[]] = root
         written[name]?[keys] = origin
     }
@@ -73,6 +92,14 @@ struct NamedOrigins: Sendable {
         var names = self
         names.written = written.filter { $0.value[[]]?.isStateful != true }
         return names
+    }
+
+    /// The paths that hold a payload's bytes.
+    var payloadPaths: [[String]] {
+        let paths = written.flatMap { name, parts in
+            parts.compactMap { keys, origin in if case .payload = origin.content { [name] + keys } else { nil } }
+        }
+        return paths + (hasColumns && written["payload"] == nil ? [["payload"]] : [])
     }
 
     /// The longest start of a path that has been written, and the keys after it.

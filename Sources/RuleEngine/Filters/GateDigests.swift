@@ -69,7 +69,7 @@ struct GateDigests: Sendable {
         for field in fields {
             let value = try value(of: field, row, context)
             // `undefined` and the text of that name are two values.
-            try JSON.append(value, to: output, undefinedAs: .text, limit: context.arena.limit)
+            try context.arena.appendJSON(value, to: output)
             output.append(value.isUndefined ? UInt8(ascii: ";") : UInt8(ascii: ","))
         }
         return output.bytes

@@ -39,7 +39,7 @@ extension FunctionTable {
             body: { arguments, context throws(EvaluationError) in
                 let scratch = context.arena.scratch
                 scratch.removeAll()
-                try JSON.append(arguments[0], to: scratch, limit: context.arena.limit)
+                try context.arena.appendJSON(arguments[0], to: scratch)
                 return try context.arena.string(copying: scratch.bytes)
             }),
         FunctionEntry(

@@ -44,7 +44,7 @@ extension FunctionTable {
         if value.isText, arena.codec(of: value.bytes) == nil { return value.bytes }
         let value = value.isText ? try arena.decode(value.bytes) : value
         arena.scratch.removeAll()
-        try JSON.append(value, to: arena.scratch, limit: arena.limit)
+        try arena.appendJSON(value, to: arena.scratch)
         return try arena.string(copying: arena.scratch.bytes).bytes
     }
 }

@@ -31,6 +31,7 @@ final class OperatorContext {
     let settings: StateSettings
     let evaluation: EvaluationContext
     let filters: StoredFilters?
+    let payloads: RowPayloads?
     /// With those of the filters.
     private(set) var stores: [KeyStore]
     var clock = StateClock()
@@ -53,6 +54,7 @@ final class OperatorContext {
     init(_ rule: StatefulRule, _ evaluation: EvaluationContext) {
         settings = rule.settings
         self.evaluation = evaluation
+        payloads = rule.compiled.rowPayloads
         filters = settings.filters.isOpen ? nil : StoredFilters(rule, evaluation)
         stores = filters?.stores ?? []
         // A copy, like the one for the store of traces, so that tracing does not change what the rule draws.
@@ -116,11 +118,22 @@ final class OperatorContext {
     {
         rows.removeAll()
         evaluation.nowNanoseconds = time * 1_000_000
+        defer { arena.forgetPayloads() }
         switch statement.evaluate(event, in: evaluation, rows: rows) {
         case .passed: return true
         case .noResult: return false
         case .failed(let error): throw error
         }
+    }
+
+    /// Declares a row's payloads while `body` reads it. The state that they lie in may change afterwards.
+    @inline(__always)
+    func reading<Result>(_ row: Value, of source: Bytes, _ body: () throws(EvaluationError) -> Result)
+        throws(EvaluationError) -> Result
+    {
+        payloads?.declare(in: row, topic: InputSource(source).topic, arena)
+        defer { arena.forgetPayloads() }
+        return try body()
     }
 
     /// Adds a result, unless a filter holds the row back.
@@ -129,7 +142,10 @@ final class OperatorContext {
         _ row: Value, as kind: StoredFilters.RowKind = .ordinary, at time: Int64, key: Bytes, source: Bytes,
         note: StateNote?
     ) throws(EvaluationError) -> GateVerdict {
-        if let verdict = try filters?.admit(row, as: kind, defaultKey: key, at: time), verdict != .passes {
+        let verdict = try reading(row, of: source) { () throws(EvaluationError) in
+            try filters?.admit(row, as: kind, defaultKey: key, at: time)
+        }
+        if let verdict, verdict != .passes {
             if kind != .retry { countHeld(verdict, note: note) }
             return verdict
         }

@@ -199,7 +199,12 @@ package struct StateResult {
         return text
     }
 
-    package func row(in arena: Arena) throws(EvaluationError) -> Value { try ValueCodec.value(values, in: arena) }
+    /// Also declares the row's payloads to the arena.
+    package func row(of rule: CompiledRule, in arena: Arena) throws(EvaluationError) -> Value {
+        let row = try ValueCodec.value(values, in: arena)
+        rule.rowPayloads?.declare(in: row, topic: source.topic, arena)
+        return row
+    }
 }
 
 /// The event that a result's actions and `on_error` see. Confined to one thread.

@@ -35,6 +35,8 @@ struct AnalyticShape: Sendable {
     var captureCount = 0
     var cells: [Cell] = []
     var columns: [Source] = []
+    /// The numbers of the columns that hold payloads.
+    var payloadColumns: Set<Int> = []
     /// The members of the row that depend on the cells.
     var outputs: Set<String> = []
 

@@ -22,6 +22,7 @@ struct AnalyticSplitter {
     private var arguments: [Expression] = []
     private var computed: [InputStatement] = []
     private var captures: [(hash: UInt64, value: Expression)] = []
+    private var payloadCells: Set<Int> = []
     private var shape = AnalyticShape()
 
     /// - Parameter defaultKeys: for the calls without PARTITION BY.
@@ -169,6 +170,7 @@ struct AnalyticSplitter {
             computed.append(
                 InputStatement(fields: outputFields(readBy: value), values: [value], missingOperand: .givesUndefined))
         }
+        if cellHasher.isPayload(argument) { payloadCells.insert(shape.cells.count) }
         shape.cells.append(
             .init(function: function, argument: source, hasBounds: hasBounds, hash: hash, span: call.span))
         return shape.cells.count - 1
@@ -192,7 +194,14 @@ struct AnalyticSplitter {
         -> Expression
     {
         if !shape.columns.contains(source) { shape.columns.append(source) }
-        return OperatorEvent.column(shape.columns.firstIndex(of: source) ?? 0, steps: steps, at: span)
+        let number = shape.columns.firstIndex(of: source) ?? 0
+        let isPayload =
+            switch source {
+            case .cell(let cell, _): payloadCells.contains(cell)
+            case .captured(let capture): hasher.isPayload(captures[capture].value)
+            }
+        if isPayload { shape.payloadColumns.insert(number) }
+        return OperatorEvent.column(number, steps: steps, at: span)
     }
 
     // MARK: Checks

@@ -35,6 +35,12 @@ struct ExpressionHasher {
         return Self.mix(Self.mix(0, label), hashes: expression.operands.map(hash))
     }
 
+    /// Whether it is the whole payload under any name, alone or in the list in which `lag` stores a value.
+    func isPayload(_ expression: Expression) -> Bool {
+        if case .list = expression.kind { return expression.operands.contains(where: isPayload) }
+        return hash(expression) == Self.mix(1, "payload")
+    }
+
     /// The hashes of the path's root, of the root with the first step, and so on.
     func prefixes(of reference: Reference) -> [UInt64] {
         var hashes = [aliases[reference.name] ?? Self.mix(1, reference.name)]

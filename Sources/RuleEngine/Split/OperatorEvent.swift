@@ -2,8 +2,13 @@
 final class OperatorEvent: EventColumns {
     private let columns: [Column]
     var values: [Value]
+    /// The format of the payloads among the values.
+    var declaration: PayloadDeclaration?
+    private let payloadColumns: Set<Int>
 
-    init(count: Int) {
+    /// - Parameter payloadColumns: the numbers of the values that are payloads, or lists of them.
+    init(count: Int, payloadColumns: Set<Int>) {
+        self.payloadColumns = payloadColumns
         columns = (0..<count).map { Column(Self.name($0)) }
         values = [Value](repeating: .undefined, count: count)
     }
@@ -17,6 +22,16 @@ final class OperatorEvent: EventColumns {
     var present: [Column] { [] }
 
     func value(of column: Column, in context: EvaluationContext) -> Value {
-        columns.firstIndex(of: column).map { values[$0] } ?? .undefined
+        guard let number = columns.firstIndex(of: column) else { return .undefined }
+        let value = values[number]
+        guard let declaration, let codec = declaration.codec else { return value }
+        context.arena.typedPayload.keepsBytes = true
+        if payloadColumns.contains(number) {
+            context.arena.declare(stored: value, codec: codec, name: declaration.name)
+            for element in value.elements {
+                context.arena.declare(stored: element, codec: codec, name: declaration.name)
+            }
+        }
+        return value
     }
 }

@@ -16,6 +16,8 @@ struct WindowShape: Sendable {
     let keyCount: Int
     /// Without `count(*)`, which every window has, so that adding it keeps the state.
     var aggregates: [Aggregate] = []
+    /// The numbers of the output statement's columns that hold payloads.
+    var payloadColumns: Set<Int> = []
     var hasTime = false
     var hasTrigger = false
     /// With FOREACH the operator checks the types, so that one bad element does not fail the others.

@@ -92,6 +92,9 @@ struct WindowSplitter {
                 problems.append(
                     Diagnostic(.badWindow, key.span, "a constant is not a key", hint: "write the column or its alias"))
             }
+            if inputHasher.isPayload(key) {
+                shape.payloadColumns.insert(WindowShape.Property.allCases.count + keyHashes.count)
+            }
             keyHashes.append(inputHasher.hash(key))
         }
     }
@@ -173,7 +176,9 @@ struct WindowSplitter {
             aggregateHashes.append(hash)
             add(call, calling: function)
         }
-        return OperatorEvent.column(WindowShape.Property.allCases.count + shape.keyCount + index, at: call.span)
+        let number = WindowShape.Property.allCases.count + shape.keyCount + index
+        if inputHasher.isPayload(call.operands[0]) { shape.payloadColumns.insert(number) }
+        return OperatorEvent.column(number, at: call.span)
     }
 
     private mutating func add(_ call: Expression, calling function: StateFunction) {

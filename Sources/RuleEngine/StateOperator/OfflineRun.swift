@@ -168,7 +168,7 @@ package final class OfflineRun {
         resultEvent.result = result
         do throws(EvaluationError) {
             if let error = result.error { throw error }
-            receive(.row(try result.row(in: context.arena)), resultEvent)
+            receive(.row(try result.row(of: compiled, in: context.arena)), resultEvent)
         } catch { receive(.failure(error), resultEvent) }
     }
 

@@ -1,6 +1,8 @@
 package import Buffers
 
 /// How the payload's bytes enter JSON. Differs from EMQX, which has the way of `utf8` alone.
+///
+/// A payload of a binary format is never text, although a short one may happen to be UTF-8: `utf8` and `auto` give base64.
 package enum PayloadEncoding: String, Sendable, CaseIterable {
     /// Text where it is UTF-8, base64 where it is not.
     case auto
@@ -8,6 +10,13 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
     case utf8
     case base64
     case hex
+    /// The value that it stands for, in its declared format or as JSON; as `auto` where it is malformed.
+    case decoded
+
+    /// For the events of `on_error`. Their payload is the evidence, and is often binary or malformed.
+    package var forErrors: PayloadEncoding { self == .utf8 || self == .decoded ? .auto : self }
+
+    package static func isUTF8(_ bytes: Bytes) -> Bool { ByteEncodings.isUTF8(bytes) }
 
     /// The payload as it enters JSON.
     ///
@@ -16,70 +25,66 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
         _ payload: Value, in arena: Arena
     ) throws(EvaluationError) -> (value: Value, name: StaticString)? {
         guard payload.kind == .string else { return nil }
+        if self == .decoded {
+            do throws(EvaluationError) { return (try arena.decode(payload.bytes), "decoded") } catch {
+                guard error.isMalformedPayload || error == .depthLimit else { throw error }
+            }
+        }
+        if self != .base64, self != .hex, arena.codec(of: payload.bytes) == nil, Self.isUTF8(payload.bytes) {
+            return nil
+        }
         let output = arena.scratch
         output.removeAll()
-        switch self {
-        case .utf8: return nil
-        case .auto:
-            guard !Self.isUTF8(payload.bytes) else { return nil }
+        if self == .hex {
+            ByteEncodings.appendHex(payload.bytes, to: output)
+        } else {
             ByteEncodings.appendBase64(payload.bytes, to: output)
-        case .base64: ByteEncodings.appendBase64(payload.bytes, to: output)
-        case .hex: ByteEncodings.appendHex(payload.bytes, to: output)
         }
         return (try arena.string(copying: output.bytes), self == .hex ? "hex" : "base64")
-    }
-
-    package static func isUTF8(_ bytes: Bytes) -> Bool {
-        guard let start = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return true }
-        let end = start + bytes.count
-        var cursor = start
-        while cursor < end {
-            if end - cursor >= 8,
-                UnsafeRawPointer(cursor).loadUnaligned(as: UInt64.self) & 0x8080_8080_8080_8080 == 0
-            {
-                cursor += 8
-                continue
-            }
-            if cursor.pointee < 0x80 {
-                cursor += 1
-                continue
-            }
-            let step = utf8Step(cursor, end)
-            guard step > 0 else { return false }
-            cursor += step
-        }
-        return true
     }
 }
 
 extension TemplateContext {
+    /// Whether JSON may differ from the values that it is made of, other than by U+FFFD.
+    @inline(__always)
+    package var encodesPayloads: Bool { payloadEncoding != .utf8 || arena.keepsBytes }
+
     /// Appends the whole row as JSON. A payload that is encoded has its encoding's name beside it, in the member
     /// `payload_encoding`.
     package func appendRow(_ row: Value, to output: OutputBuffer) throws(EvaluationError) {
-        try JSON.append(try encoded(row: row), to: output, undefinedAs: undefinedAs, limit: arena.limit)
+        try arena.appendJSON(try encoded(row: row), to: output, undefinedAs: undefinedAs)
     }
 
-    /// The row with its member `payload` as it enters JSON.
+    /// The row with its payloads as they enter JSON.
     @inline(__always)
     func encoded(row: Value) throws(EvaluationError) -> Value {
-        payloadEncoding == .utf8 ? row : try encodedSlowly(row: row)
+        encodesPayloads ? try encodedSlowly(row: row) : row
     }
 
     @inline(never)
     private func encodedSlowly(row: Value) throws(EvaluationError) -> Value {
-        let key = Value.string("payload").bytes
-        guard row.kind == .object, let change = try payloadEncoding.encoded(row.member(key), in: arena) else {
-            return row
+        guard row.kind == .object else { return row }
+        var encoded = row
+        for member in row.members {
+            let isColumn = compareBytes(member.key, Value.string("payload").bytes) == 0
+            guard isColumn || isTypedPayload(member.value),
+                let change = try payloadEncoding.encoded(member.value, in: arena)
+            else { continue }
+            encoded = try encoded.setting(member.key, to: change.value, in: arena)
+            guard isColumn else { continue }
+            encoded = try encoded.setting(Value.string("payload_encoding").bytes, to: .string(change.name), in: arena)
         }
-        var members = row.members.map { member in
-            compareBytes(member.key, key) == 0 ? Member(key: member.key, value: change.value) : member
-        }
-        members.append(Member(key: Value.string("payload_encoding").bytes, value: .string(change.name)))
-        return try arena.object(members)
+        return encoded
     }
 
-    /// A payload alone, as it enters JSON.
-    func encoded(payload: Value) throws(EvaluationError) -> Value {
-        payloadEncoding == .utf8 ? payload : try payloadEncoding.encoded(payload, in: arena)?.value ?? payload
+    /// A placeholder's value, as it enters JSON.
+    /// - Parameter isColumn: whether it is the row's member `payload`.
+    @inline(__always)
+    func encoded(_ value: Value, isColumn: @autoclosure () -> Bool) throws(EvaluationError) -> Value {
+        guard encodesPayloads, isColumn() || isTypedPayload(value) else { return value }
+        return try payloadEncoding.encoded(value, in: arena)?.value ?? value
     }
+
+    /// For a payload under another name. An empty payload cannot be told from other empty strings.
+    private func isTypedPayload(_ value: Value) -> Bool { value.count > 0 && arena.isPayload(value) }
 }

@@ -76,7 +76,7 @@ package struct RepublishAction: Sendable {
 
     private let ruleID: String
     private let topic: Template
-    private let payload: Template
+    private let payload: RepublishPayload
     private let qos: Scalar
     private let retain: Scalar
     private let directDispatch: Scalar
@@ -99,7 +99,8 @@ package struct RepublishAction: Sendable {
         case correlationData = "Correlation-Data"
     }
 
-    package init(_ arguments: RepublishArguments, ruleID: String) {
+    /// - Parameter payloads: the formats in which it encodes.
+    package init(_ arguments: RepublishArguments, ruleID: String, payloads: PayloadCatalog = .empty) {
         var all: [Template.Placeholder] = []
         func compile(_ text: String, _ mode: Template.Mode = .string) -> Template {
             let template = Template.compile(
@@ -123,7 +124,7 @@ package struct RepublishAction: Sendable {
         }
         self.ruleID = ruleID
         topic = compile(arguments.topic)
-        payload = compile(arguments.payload, .payload)
+        payload = RepublishPayload(compile(arguments.payload, .payload), payloads)
         qos = scalar(arguments.qos)
         retain = scalar(arguments.retain)
         directDispatch = scalar(arguments.directDispatch)
@@ -158,7 +159,7 @@ extension RepublishAction {
         }
         var message = RepublishedMessage(
             topic: topic,
-            payload: try payload.bytes(row: row, context: context),
+            payload: try payload.bytes(row: row, topic: topic, context: context),
             qos: try qualityOfService(row, context),
             retain: try flag(retain, "retain", row, context),
             isDuplicate: event.flags.member(Value.string("dup").bytes).isTrue,

@@ -102,8 +102,8 @@ private struct Rendering {
             if part.isJSONValue, value.kind == .array || value.kind == .float {
                 return try filtered(value, .json, to: output)
             }
-            let isJSON = part.filter == .json && context.payloadEncoding != .utf8 && template.isPayload(part)
-            try filtered(isJSON ? try context.encoded(payload: value) : value, part.filter, to: output)
+            guard part.filter == .json else { return try filtered(value, part.filter, to: output) }
+            try filtered(try context.encoded(value, isColumn: template.isPayload(part)), .json, to: output)
         }
     }
 
@@ -133,9 +133,8 @@ extension Rendering {
     private func filtered(_ value: Value, _ filter: Template.Filter, to output: OutputBuffer) throws(EvaluationError) {
         let mark = output.count
         if filter == .json || value.kind == .object {
-            try JSON.append(
-                value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs,
-                limit: context.arena.limit)
+            try context.arena.appendJSON(
+                value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs)
             if filter == .json { return }
         } else {
             try value.appendText(to: output, charlists: .unicode, limit: context.arena.limit)

@@ -24,6 +24,8 @@ package final class TemplateContext {
     package var failedField: String?
     /// For text on its way to the arena; used by one rendering at a time.
     let scratch = OutputBuffer()
+    /// For the patterns of a JSON Schema that a republished payload must match.
+    private(set) lazy var regex = RegexWorkspace(clock: .thread)
 
     package init(
         arena: Arena, eventMilliseconds: Int64 = 0, utcOffset: Int = 0, ruleID: String = "", attempt: Int = 1,

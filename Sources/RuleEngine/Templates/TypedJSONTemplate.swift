@@ -62,7 +62,7 @@ package struct TypedJSONTemplate: Sendable {
     ) throws(EvaluationError) {
         let value = try typedValue(template, row, context)
         guard value.isUndefined, missing != .compat else {
-            return try JSON.append(value, to: output, undefinedAs: context.undefinedAs, limit: context.arena.limit)
+            return try context.arena.appendJSON(value, to: output, undefinedAs: context.undefinedAs)
         }
         switch missing {
         case .null: output.append("null")
@@ -75,9 +75,9 @@ package struct TypedJSONTemplate: Sendable {
         _ template: Template, _ row: Value, _ context: TemplateContext
     ) throws(EvaluationError) -> Value {
         let value = try template.value(row: row, context: context)
-        guard context.payloadEncoding != .utf8, let part = template.parts.first else { return value }
+        guard context.encodesPayloads, let part = template.parts.first else { return value }
         if part.kind == .row { return try context.encoded(row: value) }
-        return template.isPayload(part) ? try context.encoded(payload: value) : value
+        return try context.encoded(value, isColumn: template.isPayload(part))
     }
 
     private mutating func add(_ node: JSONTemplateNode) throws(EvaluationError) {

@@ -40,6 +40,7 @@ package final class Arena {
     package func reset() {
         if hasGrown { shrink() }
         typedPayload.count = -1
+        typedPayload.keepsBytes = false
         let first = chunks[0]
         next = first.baseAddress!  // our own allocation
         end = next + first.count

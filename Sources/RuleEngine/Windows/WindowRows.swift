@@ -28,7 +28,10 @@ final class WindowRows {
         self.shape = shape
         self.output = output
         traces = WindowTraces(context)
-        event = OperatorEvent(count: WindowShape.Property.allCases.count + shape.keyCount + shape.aggregates.count)
+        event = OperatorEvent(
+            count: WindowShape.Property.allCases.count + shape.keyCount + shape.aggregates.count,
+            payloadColumns: shape.payloadColumns)
+        event.declaration = context.payloads?.commonFormat
     }
 
     /// Adds the window's row or its error to the results, unless HAVING is false.

@@ -37,7 +37,8 @@ enum RuleFields {
         doc: "What happens to an event for which the SQL raises an error.")
     static let payloadEncoding = Field(
         "payload_encoding", FieldType<PayloadEncoding>.choice, default: .utf8, hotReload: true,
-        doc: "How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it.")
+        doc: "How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; "
+            + "decoded writes the value that it stands for.")
     static let sample = Field(
         "sample", .number(0...1), default: 1, hotReload: true, doc: "The fraction of matches that pass.")
     static let onChange = Field(

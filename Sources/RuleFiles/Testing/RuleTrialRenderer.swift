@@ -38,7 +38,7 @@ struct RuleTrialRenderer {
     private func renderError(_ error: EvaluationError, to id: String, _ seen: inout RuleTrialResult) {
         do throws(EvaluationError) {
             let row = try error.row(of: event, ruleID: definition.id, in: context)
-            let encoding = definition.payloadEncoding == .utf8 ? .auto : definition.payloadEncoding
+            let encoding = definition.payloadEncoding.forErrors
             try render(actionID: id, name: id, row, encoding, &seen)
         } catch {
             seen.unrendered.append((id, error.explanation))
@@ -48,7 +48,9 @@ struct RuleTrialRenderer {
     private func render(_ use: RuleActionUse, _ row: Value, _ seen: inout RuleTrialResult) throws(EvaluationError) {
         switch use.kind {
         case .console: break
-        case .republish(let arguments): try republish(RepublishAction(arguments, ruleID: definition.id), row, &seen)
+        case .republish(let arguments):
+            let action = RepublishAction(arguments, ruleID: definition.id, payloads: rules.definition.payloads)
+            try republish(action, row, &seen)
         case .action(let id): try render(actionID: id, name: use.name, row, definition.payloadEncoding, &seen)
         }
     }
@@ -134,6 +136,8 @@ struct RuleTrialRenderer {
         var origin = RepublishEvent()
         origin.flags = try event.value(of: .flags, in: context)
         origin.publishProperties = try event.value(of: .pubProps, in: context)
+        let templates = self.templates
+        templates.payloadEncoding = definition.payloadEncoding
         guard let message = try action.message(row: row, event: origin, context: templates) else { return }
         add(message, to: &seen)
     }

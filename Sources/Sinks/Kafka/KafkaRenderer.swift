@@ -110,12 +110,12 @@ final class KafkaRenderer: RecordRenderer {
                 if value.isText, !quotesHeaders {
                     output.append(value.bytes)
                 } else {
-                    try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
+                    try context.arena.appendJSON(value, to: output, undefinedAs: .null)
                 }
             }
         }
         if var object = try headers?.value(row: row, context: context) {
-            if object.kind == .string { object = try JSON.decodeIfValid(object.bytes, in: context.arena) }
+            if object.kind == .string { object = try context.arena.decodeIfJSON(object.bytes) }
             if object.kind == .object { for member in object.members { try append(member.key, member.value) } }
         }
         for (name, template) in extraHeaders {

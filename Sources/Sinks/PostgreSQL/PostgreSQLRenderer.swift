@@ -85,7 +85,7 @@ final class PostgreSQLRenderer: RecordRenderer {
             if value.isText {
                 output.append(value.bytes)
             } else {
-                try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
+                try context.arena.appendJSON(value, to: output, undefinedAs: .null)
             }
         }
         guard let value, value.isText, parameter.value === parameter.template, !parameter.isPayload else {

@@ -61,7 +61,10 @@ private final class NoteBench {
         reader = StoredReader(state.results.bytes)
         while !reader.isAtEnd, let result = StateResult(&reader) {
             #expect(result.error == nil)
-            rows.append(try result.row(in: context.arena).members[0].value.elements.map { Int($0.integer) })
+            rows.append(
+                try result.row(of: state.rule.compiled, in: context.arena).members[0].value.elements.map {
+                    Int($0.integer)
+                })
             if let note = result.note { notes[note.subject.id, default: []].append((note, rows[rows.count - 1])) }
         }
         state.notes.removeAll()

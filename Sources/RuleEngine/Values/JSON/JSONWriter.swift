@@ -5,28 +5,36 @@ extension JSON {
     /// Values nested deeper are not written: more than what ``decode(_:in:)`` makes, since SQL builds around it.
     private static let maximumOutputDepth = 256
 
+    private struct Style {
+        let undefinedAs: UndefinedEncoding
+        let keepsBytes: Bool
+    }
+
     /// Appends a value as JSON text: no white space, members in ascending order of their keys, `/` and non-ASCII as
     /// they are, ill-formed UTF-8 replaced by U+FFFD, floats in the shortest form that reads back.
     ///
-    /// - Parameter limit: for what may hold a message, the ``Arena/limit`` of its arena.
+    /// - Parameters:
+    ///   - keepsBytes: whether a string value that is not UTF-8 is written as Base64 instead.
+    ///   - limit: for what may hold a message, the ``Arena/limit`` of its arena.
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for a bit string, which JSON has no form for, and
     ///   ``EvaluationError/depthLimit``, and ``EvaluationError/memoryLimit`` beyond `limit`; the output then
     ///   ends in the middle of the value.
     package static func append(
-        _ value: Value, to output: OutputBuffer, undefinedAs: UndefinedEncoding = .text,
+        _ value: Value, to output: OutputBuffer, undefinedAs: UndefinedEncoding = .text, keepsBytes: Bool = false,
         limit: Int = EvaluationLimits.outputBytes
     ) throws(EvaluationError) {
-        try append(value, to: output, undefinedAs, depth: 0, end: output.count + limit)
+        let style = Style(undefinedAs: undefinedAs, keepsBytes: keepsBytes)
+        try append(value, to: output, style, depth: 0, end: output.count + limit)
     }
 
     /// - Parameter end: where the output must not be longer. Looked at behind what can be long: strings beyond a word's
     ///   length, and arrays and objects, whose other members take no more than the memory that they are read from.
     private static func append(
-        _ value: Value, to output: OutputBuffer, _ undefinedAs: UndefinedEncoding, depth: Int, end: Int
+        _ value: Value, to output: OutputBuffer, _ style: Style, depth: Int, end: Int
     ) throws(EvaluationError) {
         switch value.kind {
         case .undefined:
-            switch undefinedAs {
+            switch style.undefinedAs {
             case .text: output.append("\"undefined\"")
             case .null: output.append("null")
             }
@@ -37,13 +45,20 @@ extension JSON {
         // Minus zero loses its sign, as in EMQX.
         case .float: FloatText.appendShortest(value.float == 0 ? 0 : value.float, to: output)
         case .string, .atom:
-            appendString(value.bytes, to: output)
+            // The C code leaves all text that is not ASCII to this.
+            if style.keepsBytes, !ByteEncodings.isUTF8(value.bytes) {
+                output.append(UInt8(ascii: "\""))
+                ByteEncodings.appendBase64(value.bytes, to: output)
+                output.append(UInt8(ascii: "\""))
+            } else {
+                appendString(value.bytes, to: output)
+            }
             if value.count > 512, output.count > end { throw .memoryLimit }
         case .bitString:
             throw .badArgument(function: "json_encode", reason: "a bit string of \(value.count) bits has no JSON form")
         case .array, .object:
             guard depth < maximumOutputDepth else { throw .depthLimit }
-            try appendContainer(value, to: output, undefinedAs, depth: depth, end: end)
+            try appendContainer(value, to: output, style, depth: depth, end: end)
             if output.count > end { throw .memoryLimit }
         }
     }
@@ -51,11 +66,11 @@ extension JSON {
     /// An array or object. The usual values are written by C, which keeps where the next byte goes in a register; the others, and
     /// those that there is no room for, one by one.
     private static func appendContainer(
-        _ value: Value, to output: OutputBuffer, _ undefinedAs: UndefinedEncoding, depth: Int, end: Int
+        _ value: Value, to output: OutputBuffer, _ style: Style, depth: Int, end: Int
     ) throws(EvaluationError) {
         let plain = sluice_value(bits: value.bits, count: value.count, kind: value.kind.rawValue, flag: value.flag)
         var place = sluice_json_place()
-        place.undefined_as_null = undefinedAs == .null ? 1 : 0
+        place.undefined_as_null = style.undefinedAs == .null ? 1 : 0
         place.levels = depth < maximumOutputDepth &- 2 ? 2 : 0
         while true {
             output.reserve(Int(SLUICE_SHORT_MEMBER))
@@ -68,7 +83,7 @@ extension JSON {
             if output.count > end { throw .memoryLimit }
             if isDone { return }
             if !isFull {
-                try appendPart(place.done, of: value, to: output, undefinedAs, depth: depth &+ 1, end: end)
+                try appendPart(place.done, of: value, to: output, style, depth: depth &+ 1, end: end)
                 place.done += 1
             }
         }
@@ -76,15 +91,15 @@ extension JSON {
 
     /// A member with its key, or an element, and what stands before it.
     private static func appendPart(
-        _ index: Int, of value: Value, to output: OutputBuffer, _ undefinedAs: UndefinedEncoding, depth: Int, end: Int
+        _ index: Int, of value: Value, to output: OutputBuffer, _ style: Style, depth: Int, end: Int
     ) throws(EvaluationError) {
         if value.kind == .array {
             output.append(index == 0 ? UInt8(ascii: "[") : UInt8(ascii: ","))
-            try append(value.elements[index], to: output, undefinedAs, depth: depth, end: end)
+            try append(value.elements[index], to: output, style, depth: depth, end: end)
         } else {
             let member = value.members[index]
             appendKey(member.key, after: index == 0 ? UInt8(ascii: "{") : UInt8(ascii: ","), to: output)
-            try append(member.value, to: output, undefinedAs, depth: depth, end: end)
+            try append(member.value, to: output, style, depth: depth, end: end)
         }
     }
 

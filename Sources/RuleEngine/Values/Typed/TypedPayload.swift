@@ -10,36 +10,91 @@ struct TypedPayload {
     var start: UnsafeRawPointer?
     /// Stays after a reset, so that the next payload of the same format counts no reference.
     var codec: (any PayloadCodec)?
+    var definitions = Value.undefined
     var decoded = Value.undefined
+    /// The name of its declaration, which a stored row needs to find the codec again.
+    var name = ""
+    /// Further payloads of the same format, which a rule's state has kept. Meaningless while there is no first one.
+    var others: [Bytes] = []
+    /// See ``Arena/keepsBytes``.
+    var keepsBytes = false
 }
 
 extension Arena {
     /// Gives a payload its format, until the next reset or the next such call.
-    /// - Parameter codec: nil for JSON.
-    package func declare(payload: Bytes, codec: (any PayloadCodec)?) {
+    /// - Parameters:
+    ///   - codec: nil for JSON.
+    ///   - name: of the declaration. Keep it for every payload whose rows may be queued.
+    ///   - definitions: the message's column `sparkplug_metrics`, if it has one.
+    package func declare(payload: Bytes, codec: (any PayloadCodec)?, name: String = "", definitions: Value = .undefined)
+    {
         typedPayload.count = codec == nil ? -1 : payload.count
         guard let codec else { return }
         typedPayload.start = payload.baseAddress
+        typedPayload.definitions = definitions
         typedPayload.decoded = .undefined
         if typedPayload.codec !== codec { typedPayload.codec = codec }
+        if typedPayload.name != name { typedPayload.name = name }
+        if !typedPayload.others.isEmpty { typedPayload.others.removeAll(keepingCapacity: true) }
     }
 
-    /// The codec of a text that is the declared payload; nil for any other.
+    /// Declares a value that was stored, if it is text. The payloads of this codec that are declared already stay so.
+    /// - Parameter definitions: of the row's one payload. Payloads of different messages have none.
+    func declare(stored value: Value, codec: any PayloadCodec, name: String, definitions: Value = .undefined) {
+        guard value.kind == .string else { return }
+        if typedPayload.count < 0 || typedPayload.codec !== codec {
+            declare(payload: value.bytes, codec: codec, name: name, definitions: definitions)
+        } else if value.count > 0 || self.codec(of: value.bytes) == nil {
+            if !Self.equal(value.bytes, firstPayload) { typedPayload.definitions = .undefined }
+            typedPayload.others.append(value.bytes)
+        }
+    }
+
+    /// Ends the declarations before their bytes go away.
+    func forgetPayloads() { typedPayload.count = -1 }
+
+    /// Whether values may hold binary data of a typed topic or of a codec's function. JSON then has Base64 in place of a
+    /// string that is not UTF-8. Other rules keep EMQX's U+FFFD.
+    @inline(__always)
+    package var keepsBytes: Bool { typedPayload.count >= 0 || typedPayload.keepsBytes }
+
+    /// Appends a value of an evaluation as JSON.
+    @inline(__always)
+    package func appendJSON(_ value: Value, to output: OutputBuffer, undefinedAs: JSON.UndefinedEncoding = .text)
+        throws(EvaluationError)
+    {
+        try JSON.append(value, to: output, undefinedAs: undefinedAs, keepsBytes: keepsBytes, limit: limit)
+    }
+
+    /// The codec of a text that is a declared payload; nil for any other.
     @inline(__always)
     func codec(of text: Bytes) -> (any PayloadCodec)? {
-        text.count == typedPayload.count ? codec(ofSameSize: text) : nil
+        typedPayload.count >= 0 && isDeclared(text) ? typedPayload.codec : nil
     }
 
     @inline(never)
-    private func codec(ofSameSize text: Bytes) -> (any PayloadCodec)? {
-        let payload = Bytes(start: typedPayload.start, count: typedPayload.count)
-        return text.baseAddress == payload.baseAddress || compareBytes(text, payload) == 0 ? typedPayload.codec : nil
+    private func isDeclared(_ text: Bytes) -> Bool {
+        Self.equal(text, firstPayload) || typedPayload.others.contains { Self.equal(text, $0) }
+    }
+
+    /// Whether a value of a row is a declared payload. Printable text may equal one by chance: "1" is -18 in CBOR.
+    func isPayload(_ value: Value) -> Bool {
+        guard value.kind == .string, case let text = value.bytes, codec(of: text) != nil else { return false }
+        return text.isEmpty || text.baseAddress == typedPayload.start || text.contains { $0 < 0x20 || $0 > 0x7E }
+            || typedPayload.others.contains { $0.baseAddress == text.baseAddress }
+    }
+
+    private var firstPayload: Bytes { Bytes(start: typedPayload.start, count: typedPayload.count) }
+
+    private static func equal(_ text: Bytes, _ payload: Bytes) -> Bool {
+        text.count == payload.count && (text.baseAddress == payload.baseAddress || compareBytes(text, payload) == 0)
     }
 
     /// The value that a text stands for: the declared payload in its format, any other text as JSON.
     /// - Throws: as ``JSON/decode(_:in:)`` and ``PayloadCodec/decode(_:in:)``.
     package func decode(_ text: Bytes) throws(EvaluationError) -> Value {
         guard let codec = codec(of: text) else { return try JSON.decode(text, in: self) }
+        guard Self.equal(text, firstPayload) else { return try codec.decode(text, in: self) }
         if typedPayload.decoded.isUndefined {
             let value = try codec.decode(text, in: self)
             typedPayload.decoded = value
