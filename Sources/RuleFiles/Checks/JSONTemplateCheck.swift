@@ -11,10 +11,16 @@ import Sinks
 enum JSONTemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
         let kinds = CompiledRule.outputKinds(ofSQL: rule.sql)
+        let binary = BinaryTemplateCheck(rule.compiled)
         return rule.actions.compactMap { use -> ConfigProblem? in
             guard let (expected, extensions) = template(use, actions), let text = expected.node.text, !text.isEmpty
             else {
                 return nil
+            }
+            switch binary?.finding(in: expected, text, extensions: extensions) {
+            case .problem(let problem): return problem
+            case .unknown: return nil
+            case nil: break
             }
             return problem(
                 expected.node, text, kinds, extensions, expected.reason,

@@ -101,6 +101,7 @@ package struct RuleFileLoader {
         for rule in result.definition.rules + incomplete {
             problems += TemplateCheck.problems(rule, known)
             problems += JSONTemplateCheck.problems(rule, known)
+            problems += PayloadFieldCheck.problems(rule, known)
             problems += LagDefaultCheck.problems(rule)
             let missing = TableColumnCheck.problems(rule, known)
             problems += missing
