@@ -81,12 +81,14 @@ final class Evaluation {
     let event: Publish
     private(set) var rowCount = 0
 
-    init(_ sql: [String], _ event: Publish) {
+    init(_ sql: [String], _ event: Publish, payloads: PayloadCatalog = .empty) {
         context.nowNanoseconds = 1_700_000_000_123_000_000
         self.event = event
         group = RuleGroup(
             sql.enumerated().map { number, sql in
-                let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "rule-\(number)")
+                let (rule, diagnostics) = CompiledRule.compile(
+                    sql: sql, id: "rule-\(number)",
+                    options: CompileOptions(resources: RuleResources(payloads: payloads)))
                 guard let rule else { fatalError("\(sql): \(diagnostics)") }
                 return rule
             })
@@ -102,7 +104,9 @@ final class Evaluation {
             }
             rowCount += count
             for index in 0..<count {
-                do { try JSON.append(rows[index], to: output) } catch { fail("a row can't be written: \(error)") }
+                do { try context.arena.appendJSON(rows[index], to: output) } catch {
+                    fail("a row can't be written: \(error)")
+                }
             }
         }
     }

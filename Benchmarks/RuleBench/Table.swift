@@ -35,7 +35,7 @@ struct Table {
 
     private func line(_ name: String, _ target: String, _ reached: String, _ unit: String, _ mark: String) -> String {
         func right(_ text: String) -> String { String(repeating: " ", count: max(0, 8 - text.count)) + text }
-        let padded = name + String(repeating: " ", count: max(0, 26 - name.count))
+        let padded = name + String(repeating: " ", count: max(0, 30 - name.count))
         return "\(padded)\(right(target))  \(right(reached)) \(unit)  \(mark)"
     }
 }

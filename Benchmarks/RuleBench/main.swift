@@ -55,8 +55,14 @@ let options = Options(CommandLine.arguments)
 let bench = Bench(
     measure: options.measure, small: read(options.folder + "/small.json"), large: read(options.folder + "/large.json"))
 
+let typed = TypedRows(
+    measure: options.measure, json: read(options.folder + "/vehicle.json"),
+    protobuf: read(options.folder + "/vehicle.bin"))
+
 if let repetitions = options.repetitions {
-    guard let evaluation = bench.evaluation(named: options.only) else { fail("--repeat needs --only 'QUERY SIZE'") }
+    guard let evaluation = bench.evaluation(named: options.only) ?? typed.evaluation(named: options.only) else {
+        fail("--repeat needs --only 'QUERY SIZE'")
+    }
     for _ in 0..<repetitions { evaluation.run() }
     print("\(repetitions) evaluations, \(evaluation.rowCount) rows")
     print(evaluation.text)
@@ -70,5 +76,7 @@ if options.showsBounds {
 }
 
 var table = Table(asJSON: options.asJSON)
-bench.rows({ options.only.isEmpty || $0.contains(options.only) }) { table.add($0) }
+let isWanted: (String) -> Bool = { [only = options.only] in only.isEmpty || $0.contains(only) }
+bench.rows(isWanted) { table.add($0) }
+typed.rows(isWanted) { table.add($0) }
 table.finish()
