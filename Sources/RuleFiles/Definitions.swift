@@ -190,7 +190,8 @@ package struct RuleSetDefinition: Sendable {
     package internal(set) var sources: [SourceDefinition] = []
     /// By name.
     package internal(set) var tables: [String: TableDefinition] = [:]
-    package internal(set) var payloads = PayloadCatalog.empty
+    private(set) var schemas: [String: SchemaDefinition] = [:]
+    package private(set) var payloads = PayloadCatalog.empty
     /// The enabled ones, in the order of the files.
     package internal(set) var validations: [PayloadValidation] = []
     /// By id, the index of the first object that has it.
@@ -205,6 +206,20 @@ package struct RuleSetDefinition: Sendable {
     package func rule(_ id: String) -> RuleDefinition? { ruleIndex[id].map { rules[$0] } }
     package func action(_ id: String) -> ActionDefinition? { actionIndex[id].map { actions[$0] } }
     package func connector(_ id: String) -> ConnectorDefinition? { connectorIndex[id].map { connectors[$0] } }
+
+    /// By id, the content hashes of the schemas, the payload declarations and the enabled validations.
+    package var payloadObjects: [String: String] {
+        var hashes: [String: String] = [:]
+        for (name, schema) in schemas { hashes[ResourceKind.schema.id(name)] = schema.content.hash }
+        for entry in payloads.declarations { hashes[ResourceKind.payload.id(entry.name)] = entry.contentHash }
+        for entry in validations { hashes[ResourceKind.validation.id(entry.name)] = entry.contentHash }
+        return hashes
+    }
+
+    mutating func use(_ read: RulePayloads) {
+        schemas = read.schemas.definitions
+        payloads = read.catalog
+    }
 
     mutating func add(_ rule: RuleDefinition) { Self.add(rule, rule.id, &rules, &ruleIndex) }
     mutating func add(_ action: ActionDefinition) { Self.add(action, action.id, &actions, &actionIndex) }
@@ -225,7 +240,7 @@ package struct RuleSetDefinition: Sendable {
             connectors.map { "c \($0.id) \($0.content.hash)" } + actions.map { "a \($0.id) \($0.content.hash)" }
             + rules.map { "r \($0.id) \($0.content.hash)" } + tables.map { "t \($0) \($1.content.hash)" }
             + sources.map { "s \($0.id) \($0.content.hash)" }
-        return DefinitionContent(lines.sorted().joined(separator: "\n")).hash
+        return DefinitionContent((lines + payloadObjects.map { "\($0) \($1)" }).sorted().joined(separator: "\n")).hash
     }
 }
 
@@ -235,7 +250,7 @@ package struct LoadedRules: Sendable {
     package internal(set) var definition = RuleSetDefinition()
     /// By file and place.
     package internal(set) var problems: [ConfigProblem] = []
-    /// The errors of objects that are not in the definition, by `rule:<id>` or the action's id.
+    /// The errors of objects that are not in the definition, by the action's id, or else as in ``RuleIndexEntry/id``.
     package internal(set) var broken: [String: [ConfigProblem]] = [:]
     /// By `rule:<id>`, the warnings of enabled rules that read a column which their table lacks.
     package internal(set) var missingColumns: [String: [ConfigProblem]] = [:]

@@ -114,6 +114,8 @@ package enum ClusterFeatures {
     static let facts: UInt32 = 8
     /// The state has the members' intents.
     static let intents: UInt32 = 8
+    /// Rule files may have schemas, payload declarations and validations.
+    package static let payloads: UInt32 = 8
 }
 
 /// What a node is started with.

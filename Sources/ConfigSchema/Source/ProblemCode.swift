@@ -33,6 +33,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let noRuleFiles = ProblemCode("FILE002")
     /// A table's file or rows cannot be read.
     package static let badTable = ProblemCode("FILE003")
+    /// A schema cannot be read or compiled.
+    package static let badSchema = ProblemCode("FILE004")
 
     /// A required key is missing.
     package static let missingKey = ProblemCode("KEY001")
@@ -117,6 +119,7 @@ extension ProblemCode {
         (.skippedFile, "A file or subfolder of a rule folder is not read."),
         (.noRuleFiles, "There is no rule file to test."),
         (.badTable, "A lookup table's file or one of its rows cannot be read."),
+        (.badSchema, "A protobuf or JSON schema, or a file that it needs, cannot be read or compiled."),
         (.missingKey, "A required key is missing."),
         (.unknownKey, "An unknown key."),
         (.badValue, "A value that is invalid for its key."),

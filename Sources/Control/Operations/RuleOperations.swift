@@ -249,7 +249,12 @@ extension RuleOperations.Change {
     }
 
     package var summary: String {
-        "Rules of generation \(generation) are active: \(added.count) added, \(changed.count) changed, \(removed.count) removed."
+        // Editing an imported file changes more than the operator may expect.
+        let named = [("Added", added), ("Changed", changed), ("Removed", removed)]
+            .map { (verb: $0.0, ids: $0.1.filter(RuleIndex.isAboutPayloads(id:))) }.filter { !$0.ids.isEmpty }
+        let counts = "\(added.count) added, \(changed.count) changed, \(removed.count) removed"
+        return "Rules of generation \(generation) are active: \(counts)."
+            + named.map { "\n\($0.verb): \($0.ids.joined(separator: ", "))" }.joined()
             + (queuedRows ?? []).map { "\n" + $0.message }.joined()
     }
 }

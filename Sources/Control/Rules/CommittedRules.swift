@@ -2,7 +2,7 @@ import Broker
 import RuleFiles
 
 /// The committed objects that do not run on a node as they are written, with the reasons. Keys are `rule:<id>`,
-/// `connector:<type>:<name>`, `source:<type>:<name>` or an action's `<type>:<name>`.
+/// `connector:<type>:<name>`, `source:<type>:<name>`, `payload:<name>` and the like, or an action's `<type>:<name>`.
 struct IncompleteRules: Equatable {
     /// These cannot run.
     var failures: [String: String] = [:]

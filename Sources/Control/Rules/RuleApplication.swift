@@ -23,11 +23,14 @@ struct RuleApplication {
             let definitions = RuleIndex.definitions([old.source])
             return definitions.isEmpty || !definitions.isSubset(of: defined)
         }
-        let orphanedData = TableData.orphans(in: (kept + files).map(\.source))
+        let orphanedData = AttachedData.orphans(in: (kept + files).map(\.source))
         let all = (kept + files).filter { !orphanedData.contains($0.path) }.sorted { $0.path < $1.path }
         let sources = all.map(\.source)
         var loadOptions = compiler.loadOptions(in: state)
         loadOptions.isRestricted = options.isRestricted
+        loadOptions.topicsElsewhere = PayloadObjects.claims(in: state) {
+            $0.owner != RuleOwner.applied && (!options.prunes || state.isMember($0.owner))
+        }
         let (definition, problems) = try Self.check(sources, given: given, loadOptions, compiler)
         // Files that were applied earlier do not bring back objects that have been removed since.
         let objects = SubmittedRuleFiles.index(sources).filter { entry in

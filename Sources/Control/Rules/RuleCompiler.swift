@@ -35,7 +35,9 @@ final class RuleCompiler: Sendable {
     /// Reads this node's rule files and runs their tests, without changing anything.
     func examineFiles(in state: MetaState) -> (sources: [SourceFile], loaded: LoadedRules, report: RuleLoadReport) {
         let (sources, missing) = RuleFileFinder.sources(options.paths, missingIsError: options.requiresPaths)
-        let loaded = RuleFileLoader.load(sources, loadOptions(in: state))
+        var load = loadOptions(in: state)
+        load.topicsElsewhere = PayloadObjects.claims(against: options.nodeName, in: state)
+        let loaded = RuleFileLoader.load(sources, load)
         var report = RuleLoadReport(problems: missing + loaded.problems, files: loaded.files)
         report.isRefused = report.problems.hasErrors
         if !report.isRefused {

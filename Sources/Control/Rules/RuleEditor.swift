@@ -81,6 +81,10 @@ package final class RuleEditor: Sendable {
     package func apply(_ files: [RuleFileContent], _ options: ApplyOptions) throws(ControlError) -> Applied {
         try retrying { state throws(ControlError) in
             let plan = try RuleApplication(files, options, to: state, compiler)
+            do throws(MetaFailure) { try PayloadObjects.requireFeatureLevel(for: plan.commit.objects, follower) } catch
+            {
+                throw ControlError(error)
+            }
             var applied = plan.result
             applied.backlog = installer.active.preview { installer.compile(plan.outcome).loaded }
             guard !options.isDryRun else { return applied }
@@ -125,10 +129,10 @@ package final class RuleEditor: Sendable {
             owner: RuleOwner.api, files: editor.objects.files, objects: objects, expected: state.rules.number, by: by)
     }
 
-    /// Objects of the API may use all active tables.
+    /// Objects of the API may use all active tables, schemas and payload declarations.
     private func apiOptions(in state: MetaState) -> RuleFileLoader.LoadOptions {
         var options = compiler.loadOptions(in: state)
-        options.tables = installer.definitions.tables
+        options.useResources(of: installer.definitions)
         return options
     }
 
@@ -155,7 +159,7 @@ package final class RuleEditor: Sendable {
             let accepted = state.rules.accepted(of: owner)
             let paths = Set(bundle.objects.filter { accepted.contains($0.id) }.map(\.file))
             let files = state.files(of: owner)
-            let data = TableData.parts(in: files.map(\.source)) { accepted.contains("table:\($0)") }
+            let data = AttachedData.parts(in: files.map(\.source), of: accepted.contains)
             return files.filter { paths.contains($0.path) || data.contains($0.path) }.map { (owner: owner, file: $0) }
         }
         if let file = APIRuleSet(catalog).exported { files.append((RuleOwner.api, file)) }

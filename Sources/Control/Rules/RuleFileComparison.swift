@@ -1,4 +1,5 @@
 import Cluster
+import RuleFiles
 
 /// Compares one node's rule files with the active rules and with the files of the other members. Pure.
 struct RuleFileComparison {
@@ -85,7 +86,8 @@ struct RuleFileComparison {
         let outdated = own.filter { object in
             let owner = cluster.rules.objects[object.id]?.owner
             return onceActive.contains(object.id) && previous.objects[object.id]?.hash == object.hash
-                && !isActive(object) && owner != node && (owner.map(RuleOwner.isNode) ?? object.id.hasPrefix("rule:"))
+                && !isActive(object) && owner != node
+                && (owner.map(RuleOwner.isNode) ?? RuleIndex.actsAlone(id: object.id))
         }
         return Set(outdated.map(\.id))
     }

@@ -63,7 +63,8 @@ final class RuleInstaller: Sendable {
         _ rules: CommittedRules, as generation: RuleGeneration?, in clusterID: UInt64 = 0,
         mayFail: (ActionDefinition) -> Bool
     ) throws(SinkFailure) -> ActiveRules.Changes {
-        let changes = try coverage.recording(rules.loaded) { () throws(SinkFailure) in
+        let before = definitions.payloadObjects
+        var changes = try coverage.recording(rules.loaded) { () throws(SinkFailure) in
             try active.install(
                 rules.loaded,
                 as: generation.map {
@@ -90,6 +91,10 @@ final class RuleInstaller: Sendable {
         incomplete.failures.merge(changes.failures) { _, new in new }
         incomplete.missingColumns = rules.loaded.missingColumns.compactMapValues { $0.first?.headline }
         report(incomplete)
+        let after = rules.loaded.definition.payloadObjects
+        changes.added += after.keys.filter { before[$0] == nil }.sorted()
+        changes.changed += after.filter { (before[$0.key] ?? $0.value) != $0.value }.keys.sorted()
+        changes.removed += before.keys.filter { after[$0] == nil }.sorted()
         return changes
     }
 

@@ -5,7 +5,7 @@ package import Logging
 import RuleFiles
 import Synchronization
 
-/// Calls back when the rule files or their tables' files change, once per burst of changes. [rule files: inotify, debounced]
+/// Calls back when the rule files or the files of their tables and schemas change, once per burst of changes. [rule files: inotify, debounced]
 ///
 /// It watches directories, because editors replace files. A missing directory is checked again whenever its parent changes.
 /// The targets of symbolic links are watched too. It waits for a file that is being written, since a part of it may be
@@ -76,10 +76,11 @@ package final class RuleWatcher: @unchecked Sendable {
         let mask = UInt32(IN_CLOSE_WRITE | names | IN_MASK_ADD)
         let changes = UInt32(IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF | IN_MASK_ADD)
         var directories: Set<Int32> = []
-        let tables = RuleFileFinder.tableFiles(paths)
-        let paths = paths + tables
+        let attached = RuleFileFinder.attachedFiles(paths)
+        let existing = Set(attached.filter { access($0, F_OK) == 0 || RuleFileFinder.target(ofLink: $0) != nil })
+        let paths = paths + existing
         for path in paths {
-            let isFile = RuleFileFinder.isRuleFile(name(path)) || tables.contains(path)
+            let isFile = RuleFileFinder.isRuleFile(name(path)) || existing.contains(path)
             let directory = isFile ? parent(path) : path
             // Other files beside a single one, such as a log, may be written all the time. Attributes: who may read a file.
             var watch = inotify_add_watch(notify, directory, isFile ? mask : mask | UInt32(IN_MODIFY | IN_ATTRIB))
@@ -98,17 +99,30 @@ package final class RuleWatcher: @unchecked Sendable {
             guard watch < 0, warns else { continue }
             logger.warning("Cannot watch the target of a rule file's symbolic link.", metadata: ["path": "\(link)"])
         }
-        watchLinks(in: paths, UInt32(names | IN_MASK_ADD), except: directories)
+        // A deployment may point a symbolic link in a path at a new release.
+        let links = (self.paths + attached).flatMap(RuleFileFinder.linksOnWay)
+        let missing = attached.filter { !existing.contains($0) }.map(firstMissingLevel)
+        watch(entries: links + missing, UInt32(names | IN_MASK_ADD), except: directories)
     }
 
-    /// Watches the symbolic links in a path, which a deployment may point at a new release.
-    private func watchLinks(in paths: [String], _ mask: UInt32, except directories: Set<Int32>) {
-        events.names = [:]
-        for link in paths.flatMap(RuleFileFinder.linksOnWay) {
-            let watch = inotify_add_watch(notify, parent(link), mask)
+    /// Watches directories for these entries alone.
+    /// - Parameter directories: the watches whose events all count.
+    private func watch(entries: [String], _ mask: UInt32, except directories: Set<Int32>) {
+        // Earlier watches stay in the kernel, and must not begin to count.
+        events.names = events.names.filter { !directories.contains($0.key) }.mapValues { _ in [] }
+        for entry in entries {
+            let watch = inotify_add_watch(notify, parent(entry), mask)
             guard watch >= 0, !directories.contains(watch) else { continue }
-            events.names[watch, default: []].insert(name(link))
+            // The empty name is the directory itself.
+            events.names[watch, default: []].formUnion(["", name(entry)])
         }
+    }
+
+    /// The path, or its first folder that does not exist.
+    private func firstMissingLevel(of path: String) -> String {
+        var path = path
+        while case let folder = parent(path), folder != path, access(folder, F_OK) != 0 { path = folder }
+        return path
     }
 
     private func name(_ path: String) -> String { path.split(separator: "/").last.map(String.init) ?? path }

@@ -48,16 +48,16 @@ struct RuleDocuments {
     private(set) var variables: [YAMLEntry] = []
     /// `connectors.<type>`, `actions.<type>` and `rules` to what is merged under each of these.
     private(set) var defaults: [String: YAMLNode] = [:]
-    private(set) var tables: [YAMLEntry] = []
-    /// By table, the parts of its file; see ``TableData``.
-    private(set) var tableData: [String: [YAMLNode]] = [:]
+    private var resources: [ResourceKind: [YAMLEntry]] = [:]
+    /// By the id of a table or schema, the parts of its files; see ``AttachedData``.
+    private(set) var attachedData: [String: [YAMLNode]] = [:]
     private(set) var testDefaults: YAMLNode?
     private(set) var problems: [ConfigProblem] = []
     private var taken: [String: YAMLNode] = [:]
 
-    private static let roots = [
+    static let roots = [
         "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
-        "test_defaults", "tables", "sources",
+        "test_defaults", "tables", "sources", "schema_registry", "payloads", "schema_validation",
     ]
 
     init(_ sources: [SourceFile]) {
@@ -70,6 +70,11 @@ struct RuleDocuments {
             problems[first].hint = "the file looks like HOCON; \(EMQXFormat.importHint)"
         }
     }
+
+    /// In the order of the files. A validation's key is its `name`.
+    subscript(kind: ResourceKind) -> [YAMLEntry] { resources[kind] ?? [] }
+
+    func parts(of kind: ResourceKind, _ name: String) -> [YAMLNode] { attachedData[kind.id(name)] ?? [] }
 
     private mutating func add(_ source: SourceFile) {
         let parsed = YAMLParser.parse(source)
@@ -101,14 +106,17 @@ struct RuleDocuments {
         case "rule_engine": addRuleEngine(entry.value, extensions)
         case "webhooks": addNamed(.webhook, entry.value, extensions)
         case "archive": addNamed(.archive, entry.value, extensions)
-        case "tables": addTables(entry.value)
-        case TableData.root: tableData[entry.value["table"]?.text ?? "", default: []].append(entry.value)
+        case "tables": for table in entries(entry.value, entry.name) { add(.table, table) }
+        case "payloads": for declaration in entries(entry.value, entry.name) { add(.payload, declaration) }
+        case "schema_registry": addSchemaRegistry(entry.value)
+        case "schema_validation": addSchemaValidation(entry.value)
         case "compat":
             problems.append(entry.key.problem(.notSupported, "compat is not supported yet", hint: "remove it"))
         case "bridges":
             problems.append(
                 entry.key.problem(.unknownKey, "rule files have no \"bridges\"", hint: EMQXFormat.importHint))
-        case let name where name.hasPrefix("x-"): break
+        case let name where name.hasPrefix("x-"):
+            if let owner = AttachedData.owner(of: entry) { attachedData[owner, default: []].append(entry.value) }
         case let name: unknown(entry.key, name, "the rule file", Self.roots)
         }
     }
@@ -128,7 +136,7 @@ struct RuleDocuments {
     }
 
     /// What only one file may define: objects, variables, defaults.
-    var definitions: Set<String> { Set(taken.keys).union(tableData.keys.map { "tables.\($0)" }) }
+    var definitions: Set<String> { Set(taken.keys).union(attachedData.keys) }
 
     /// False after a report that the name is taken.
     private mutating func take(_ id: String, _ key: YAMLNode, _ what: String) -> Bool {
@@ -157,10 +165,42 @@ struct RuleDocuments {
         }
     }
 
-    private mutating func addTables(_ node: YAMLNode) {
-        for entry in entries(node, "tables")
-        where take("tables.\(entry.name)", entry.key, "the table \"\(entry.name)\"") {
-            if checkName(entry) { tables.append(entry) }
+    private mutating func add(_ kind: ResourceKind, _ entry: YAMLEntry) {
+        guard take(kind.id(entry.name), entry.key, "the \(kind.noun) \"\(entry.name)\""), checkName(entry) else {
+            return
+        }
+        resources[kind, default: []].append(entry)
+    }
+
+    private mutating func addSchemaRegistry(_ node: YAMLNode) {
+        for entry in entries(node, "schema_registry") {
+            switch entry.name {
+            case "schemas": for schema in entries(entry.value, "schema_registry.schemas") { add(.schema, schema) }
+            case "external":
+                guard !entries(entry.value, "schema_registry.external").isEmpty else { continue }
+                problems.append(
+                    entry.key.problem(
+                        .notSupported, "external registries are not supported",
+                        hint: "define each schema under schema_registry.schemas"))
+            default: unknown(entry.key, entry.name, "schema_registry", ["schemas"])
+            }
+        }
+    }
+
+    private mutating func addSchemaValidation(_ node: YAMLNode) {
+        for entry in entries(node, "schema_validation") {
+            guard entry.name == "validations" else {
+                unknown(entry.key, entry.name, "schema_validation", ["validations"])
+                continue
+            }
+            for item in entry.value.items ?? (entry.value.isNull ? [] : [entry.value]) {
+                if let name = item["name"], name.text != nil, !name.isNull {
+                    add(.validation, YAMLEntry(key: name, value: item))
+                } else {
+                    let message = "schema_validation.validations is a list of mappings, each with the key \"name\""
+                    problems.append(item.problem(.missingKey, message))
+                }
+            }
         }
     }
 

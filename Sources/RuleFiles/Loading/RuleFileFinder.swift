@@ -3,7 +3,7 @@ import Glibc
 
 /// Finds and reads rule files. Blocks on the file system.
 package enum RuleFileFinder {
-    /// The files that `paths` name, directories' in name order, read, and after them the data of their tables. What cannot be read is an error; skipped files that
+    /// The files that `paths` name, directories' in name order, read, and after them the data of their tables and schemas. What cannot be read is an error; skipped files that
     /// may be meant as rule files are named.
     ///
     /// - Parameter missingIsError: false lets a path that is not there pass in silence: the default directory.
@@ -11,21 +11,25 @@ package enum RuleFileFinder {
         sources: [SourceFile], problems: [ConfigProblem]
     ) {
         let (found, problems) = ruleFiles(paths, missingIsError: missingIsError)
-        let (sources, tables) = TableData.attach(to: found)
-        return (
-            sources,
-            problems.filter { problem in
-                // A table's file is not a rule file, and its table reports what is wrong with it.
-                !tables.contains {
-                    $0 == problem.file || problem.code == .skippedFile && $0.hasPrefix(problem.file + "/")
-                }
+        let attachments = Attachment.all(in: found)
+        // A rule file that names itself stays one.
+        let attached = Set(attachments.flatMap(\.paths)).subtracting(attachments.map(\.owner.key.source.name))
+        // An attached file is not a rule file, and its table or schema reports what is wrong with it.
+        var reported = problems.filter { problem in
+            !attached.contains {
+                $0 == problem.file || problem.code == .skippedFile && $0.hasPrefix(problem.file + "/")
             }
-        )
+        }
+        var sources: [SourceFile] = []
+        for source in found where !attached.contains(source.name) {
+            if let note = SkippedFile.schema(source) { reported.append(note) } else { sources.append(source) }
+        }
+        return (sources + attachments.flatMap(AttachedData.parts(of:)), reported)
     }
 
-    /// The files that the tables of the rule files name.
-    package static func tableFiles(_ paths: [String]) -> [String] {
-        TableData.files(of: ruleFiles(paths, missingIsError: false).sources).map(\.path)
+    /// The files that the tables and schemas of the rule files need, and the places where a missing one may appear.
+    package static func attachedFiles(_ paths: [String]) -> [String] {
+        Set(Attachment.all(in: ruleFiles(paths, missingIsError: false).sources).flatMap(\.paths)).sorted()
     }
 
     private static func ruleFiles(_ paths: [String], missingIsError: Bool) -> (

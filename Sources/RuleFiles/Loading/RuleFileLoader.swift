@@ -10,7 +10,7 @@ package struct RuleFileLoader {
     private var result = LoadedRules()
     private var problems: [ConfigProblem] = []
     private var documents: RuleDocuments
-    private let tables: RuleTables
+    private let dependencies: RuleDependencies
     /// What could be read of rules that have errors: all that is wrong with them is told at once.
     private var incomplete: [RuleDefinition] = []
     private var declaredSources = DeclaredNames([])
@@ -31,7 +31,11 @@ package struct RuleFileLoader {
         /// Ids of the actions, and after `source:` of the sources, that other files define and these rules may use.
         package var externalActions: Set<String> = []
         /// Tables that other files define. They take the place of these files' tables of the same name.
-        package var tables: [String: TableDefinition] = [:]
+        var tables: [String: TableDefinition] = [:]
+        /// The active schemas and payload declarations. They take the place of all that these files have.
+        var payloads: RulePayloads?
+        /// The topics of other files' payload declarations, which those of these files must not overlap.
+        package var topicsElsewhere = TopicClaims()
         /// For text from the API: it may not read the host's files or environment, and writes only below `files/`.
         package var isRestricted = false
 
@@ -39,6 +43,12 @@ package struct RuleFileLoader {
             self.environment = environment
             self.nodeName = nodeName
             self.dataDirectory = dataDirectory
+        }
+
+        /// Lets the rules use the tables, schemas and payload declarations of a loaded rule set.
+        package mutating func useResources(of definition: RuleSetDefinition) {
+            tables = definition.tables
+            payloads = RulePayloads(of: definition)
         }
 
         var node: [String: String] {
@@ -59,16 +69,20 @@ package struct RuleFileLoader {
         interpolator.secrets = secrets
         interpolator.refusesHostReferences = options.isRestricted
         documents = RuleDocuments(sources)
-        tables = RuleTables(documents, given: options.tables)
-        problems = documents.problems + tables.problems
-        result.definition.tables = tables.definitions
-        for (name, errors) in tables.broken { result.broken["table:\(name)"] = errors }
-        result.files = sources.filter { !TableData.isPart($0) }.map(\.name)
+        dependencies = RuleDependencies(
+            RuleTables(documents, given: options.tables),
+            options.payloads ?? RulePayloads(documents, elsewhere: options.topicsElsewhere))
+        problems = documents.problems + dependencies.problems
+        result.definition.tables = dependencies.tables.definitions
+        result.definition.use(dependencies.payloads)
+        result.broken = dependencies.broken
+        result.files = sources.filter { !AttachedData.isPart($0) }.map(\.name)
         result.testDefaults = documents.testDefaults
     }
 
     private mutating func run() {
         readVariables()
+        readValidations()
         let rules = allRules()
         var actions = documents.objects.filter { $0.kind == .action }
         var connectors = documents.objects.filter { $0.kind == .connector }
@@ -129,6 +143,22 @@ package struct RuleFileLoader {
             guard let text = value.text else { continue }
             interpolator.variables[entry.name] = text
             if value.holdsSecret { interpolator.secretVariables.insert(entry.name) }
+        }
+    }
+
+    private mutating func readValidations() {
+        let variables = SharedVariables(documents)
+        for entry in documents[.validation] {
+            var reader = ValidationReader(entry, variables, dependencies, isRestricted: options.isRestricted)
+            if reader.problems.hasErrors, options.payloads != nil {
+                // Another owner's version of a schema or table must not take a validation away.
+                let own = RuleDependencies(RuleTables(documents, given: [:]), RulePayloads(documents))
+                reader = ValidationReader(entry, variables, own, isRestricted: options.isRestricted)
+            }
+            problems += reader.problems
+            if let validation = reader.validation { result.definition.validations.append(validation) }
+            guard reader.problems.hasErrors else { continue }
+            result.broken[ResourceKind.validation.id(entry.name)] = reader.problems.filter { $0.severity == .error }
         }
     }
 
@@ -299,12 +329,14 @@ package struct RuleFileLoader {
 
     private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
         var reader = RuleReader(
-            rule, declared: declared, sources: declaredSources, tables: tables, external: options.externalActions,
+            rule, declared: declared, sources: declaredSources, dependencies: dependencies,
+            external: options.externalActions,
             elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
         let errors =
-            (reader.context.problems + rule.problems).filter { $0.severity == .error } + tables.errors(of: rule)
+            (reader.context.problems + rule.problems).filter { $0.severity == .error }
+            + dependencies.errors(of: .init(rule, definition?.compiled))
         if let definition, errors.isEmpty {
             result.definition.add(definition)
         } else {
@@ -319,7 +351,7 @@ package struct RuleFileLoader {
         switch object.kind {
         case .rule:
             let rule = PreparedRule(object, &problems, interpolator, interpolated: interpolated)
-            var reader = RuleReader(rule, declared: declared, sources: declaredSources, tables: tables)
+            var reader = RuleReader(rule, declared: declared, sources: declaredSources, dependencies: dependencies)
             _ = reader.read()
             problems += reader.context.problems
         case .connector:

@@ -3,7 +3,7 @@ package import ConfigSchema
 /// What an object of rule files is called and hashes to, before references to variables and secrets are looked up: the same on
 /// every node that has the same files.
 package struct RuleIndexEntry: Sendable, Equatable {
-    /// `rule:alert`, `action:http:alerts`, `connector:http:hooks`, `table:devices`.
+    /// `rule:alert`, `action:http:alerts`, `connector:http:hooks`, `table:devices`, `schema:order`, `payload:orders`.
     package var id: String
     /// Over what it says with its defaults, without its tests. [FNV-1a]
     package var hash: UInt64
@@ -17,13 +17,18 @@ package enum RuleIndex {
         let documents = RuleDocuments(sources)
         let variables = documents.variables.map { "\($0.name)=\($0.value.canonicalJSON)" }.sorted().joined(
             separator: "\n")
-        let tables = documents.tables.map { entry in
-            RuleIndexEntry(
-                id: "table:\(entry.name)",
-                hash: RuleTables.content(of: entry, documents.tableData[entry.name] ?? []).number,
-                file: entry.key.source.name, line: entry.key.start.line)
+        let resources = ResourceKind.allCases.flatMap { kind in
+            documents[kind].map { entry in
+                let says = entry.value.canonicalJSON
+                let uses =
+                    [.payload, .validation].contains(kind) && says.contains("${var:")
+                    ? variables : AttachedData.fingerprint(documents.parts(of: kind, entry.name))
+                return RuleIndexEntry(
+                    id: kind.id(entry.name), hash: DefinitionContent(says, uses).number, file: entry.key.source.name,
+                    line: entry.key.start.line)
+            }
         }
-        return tables
+        return resources
             + documents.objects.map { object in
                 let (rest, _) = object.node.merged(over: documents.defaults[object.defaultsKey]).removing("tests")
                 let says = rest.canonicalJSON
@@ -37,6 +42,14 @@ package enum RuleIndex {
 
     /// What files define and no other file may define again: objects, variables, defaults.
     package static func definitions(_ sources: [SourceFile]) -> Set<String> { RuleDocuments(sources).definitions }
+
+    /// Whether the id is that of a schema, a payload declaration or a validation.
+    package static func isAboutPayloads(id: String) -> Bool { ResourceKind(id: id).map { $0 != .table } ?? false }
+
+    /// Whether the object has an effect even if no other object uses it.
+    package static func actsAlone(id: String) -> Bool {
+        id.hasPrefix("rule:") || [.payload, .validation].contains(ResourceKind(id: id))
+    }
 
     private static func fnv(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
@@ -58,6 +71,11 @@ package struct RuleFileSet: Sendable {
         self.accepted = accepted
     }
 
+    func accepts(anyOf kind: ResourceKind) -> Bool {
+        let prefix = kind.id("")
+        return accepted.contains { $0.hasPrefix(prefix) }
+    }
+
     fileprivate func accepts(action: ActionDefinition) -> Bool {
         accepted.contains(action.owner.map { "rule:\($0)" } ?? "action:\(action.id)")
     }
@@ -73,7 +91,9 @@ package struct RuleFileSet: Sendable {
     }
 
     fileprivate func accepts(broken id: String) -> Bool {
-        if ["rule:", "table:", "source:"].contains(where: id.hasPrefix) { return accepted.contains(id) }
+        if ["rule:", "source:"].contains(where: id.hasPrefix) || ResourceKind(id: id) != nil {
+            return accepted.contains(id)
+        }
         let name = String(id.split(separator: ":").last ?? "")
         return accepts(name: name, otherwise: id.hasPrefix("connector:") ? id : "action:\(id)")
     }
@@ -84,14 +104,17 @@ extension RuleFileLoader {
     /// can run.
     package static func load(_ sets: [RuleFileSet], _ options: LoadOptions) -> LoadedRules {
         var result = LoadedRules()
-        // A rule reads the table that is active, whichever set it is from.
-        for set in sets where set.accepted.contains(where: { $0.hasPrefix("table:") }) {
+        // A rule reads the tables, schemas and declarations that are active, whichever set they are from.
+        for set in sets where set.accepts(anyOf: .table) {
             let own = RuleTables(RuleDocuments(set.sources), given: [:]).definitions
             result.definition.tables.merge(own.filter { set.accepted.contains("table:\($0.key)") }) { $1 }
         }
+        let payloads = RulePayloads(sets)
+        result.definition.use(payloads)
         for set in sets {
             var options = options
             options.tables = result.definition.tables
+            options.payloads = payloads
             if set.isFromAPI {
                 options.isRestricted = true
                 options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)
@@ -105,6 +128,9 @@ extension RuleFileLoader {
                 result.definition.add(connector)
             }
             result.definition.sources += definition.sources.filter { set.accepted.contains("source:\($0.id)") }
+            result.definition.validations += definition.validations.filter {
+                set.accepted.contains(ResourceKind.validation.id($0.name))
+            }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
             result.missingColumns.merge(loaded.missingColumns.filter { set.accepted.contains($0.key) }) { $1 }
             result.problems += loaded.problems

@@ -9,17 +9,17 @@ struct RuleReader {
     private let sources: DeclaredNames
     private let external: Set<String>
     private let elsewhere: [String: String]
-    private let tables: RuleTables
+    private let dependencies: RuleDependencies
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
     private var outputs: Set<String>?
 
     init(
-        _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, tables: RuleTables,
+        _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, dependencies: RuleDependencies,
         external: Set<String> = [],
         elsewhere: [String: String] = [:]
     ) {
-        self.tables = tables
+        self.dependencies = dependencies
         self.rule = rule
         self.declared = declared
         self.sources = sources
@@ -32,12 +32,14 @@ struct RuleReader {
     mutating func read() -> RuleDefinition? {
         let (written, tests) = rule.node.removing("tests")
         let node = written.changing("sql") { sql in
-            FoldedComments.ended(in: sql, &context) { [options = CompileOptions(resources: tables.resources)] in
+            FoldedComments.ended(in: sql, &context) { [options = CompileOptions(resources: dependencies.resources)] in
                 CompiledRule.compile(sql: $0, id: "", options: options).diagnostics
             }
         }
         let values = RuleFields.all.read(node, &context)
-        let compiled = (node["sql"]).flatMap { compile($0, StateReader.options(of: node, resources: tables.resources)) }
+        let compiled = (node["sql"]).flatMap {
+            compile($0, StateReader.options(of: node, resources: dependencies.resources))
+        }
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
         outputs?.formUnion(StateReader.addedOutputs(of: node))
         let uses = rule.items.compactMap { use($0) }
@@ -72,7 +74,7 @@ struct RuleReader {
             content: DefinitionContent(
                 // As resolved: a variable or file that they name may have changed.
                 node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))",
-                "\(rule.object.extensions)" + tables.used(by: rule).map { " \($0.content.hash)" }.joined()),
+                "\(rule.object.extensions)" + dependencies.fingerprint(of: .init(rule, compiled))),
             isTopicArchive: rule.object.isTopicArchive)
     }
 
@@ -160,15 +162,16 @@ struct RuleReader {
 
     /// Nil after a report.
     private mutating func condition(_ written: YAMLNode) -> RowCondition? {
-        let node = FoldedComments.ended(in: written, &context) { [outputs, tables] in
-            RowCondition.compile($0, ruleID: "", outputs: outputs, resources: tables.resources).diagnostics
+        let node = FoldedComments.ended(in: written, &context) { [outputs, dependencies] in
+            RowCondition.compile($0, ruleID: "", outputs: outputs, resources: dependencies.resources).diagnostics
         }
         guard let text = node.text else {
             context.reportWrongType(node, "a condition such as \"temp > 40\"")
             return nil
         }
         let (condition, diagnostics) = RowCondition.compile(
-            text, ruleID: rule.object.name, outputs: outputs, resources: tables.resources, secrets: node.secretSpans)
+            text, ruleID: rule.object.name, outputs: outputs, resources: dependencies.resources,
+            secrets: node.secretSpans)
         for diagnostic in diagnostics { context.report(diagnostic.problem(in: node)) }
         return condition
     }

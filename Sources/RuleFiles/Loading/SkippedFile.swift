@@ -34,6 +34,20 @@ enum SkippedFile {
             "move them up, or add the subfolder as a rule path too")
     }
 
+    /// A note for a JSON Schema that no rule file names; nil for any other file.
+    static func schema(_ source: SourceFile) -> ConfigProblem? {
+        let keywords = [
+            "$schema", "$id", "$ref", "$defs", "definitions", "type", "properties", "allOf", "anyOf", "oneOf",
+        ]
+        guard source.bytes.count <= SchemaBundle.maxBytes, keywords.contains(where: source.mentions) else { return nil }
+        let keys = Set(YAMLParser.parse(source).documents.flatMap { $0.entries ?? [] }.map(\.name))
+        guard !keys.isDisjoint(with: keywords), keys.subtracting(["version"]).isDisjoint(with: RuleDocuments.roots)
+        else { return nil }
+        return problem(
+            source.name, "the file is skipped: it is a JSON Schema that no rule file names", .info,
+            "add it under schema_registry.schemas")
+    }
+
     private static func problem(
         _ path: String, _ message: String, _ severity: ConfigProblem.Severity, _ hint: String
     ) -> ConfigProblem {

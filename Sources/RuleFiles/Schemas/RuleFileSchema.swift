@@ -39,6 +39,8 @@ package enum RuleFileSchema {
     private static var roots: FieldSet {
         let rules = key("rules", .map(rule), "Rules by id.")
         let sources = key(MQTTSource.typeName, .map(.object(MQTTSource.fields)), "MQTT sources by name.")
+        let schemas = key("schemas", .map(.object(SchemaFields.all)), "Protobuf and JSON schemas by name.")
+        let validations = key("validations", .list(.object(ValidationFields.all)), "Run in this order.")
         return FieldSet(
             "rule file",
             [
@@ -50,6 +52,11 @@ package enum RuleFileSchema {
                 key("webhooks", .map(rootWebhook), "The short form of a rule with one webhook."),
                 key("archive", .map(rootArchive), "The short form of a rule that archives messages."),
                 key("tables", .map(.object(TableFields.all)), "Tables for `lookup`, by name."),
+                key("schema_registry", .object(named: "schema_registry", [schemas]), "The schemas of payloads."),
+                key("payloads", .map(.object(PayloadFields.all)), "The formats of topics' payloads, by name."),
+                key(
+                    "schema_validation", .object(named: "schema_validation", [validations]),
+                    "EMQX's checks of messages."),
                 key("sources", .object(named: "sources", [sources]), "Subscriptions to other brokers, by type."),
                 rules,
             ] + sinks { .map($0) })

@@ -21,13 +21,17 @@ struct TableReader {
         types = Dictionary(values[TableFields.types].map { ($0.name, $0.value) }) { $1 }
     }
 
-    /// - Parameter parts: see ``TableData``.
+    /// - Parameter parts: see ``AttachedData``.
     func read(parts: [YAMLNode]) throws(Refusal) -> LookupTable {
-        guard let file = values.node(TableFields.file), let path = TableData.path(file) else {
+        guard let file = values.node(TableFields.file), let path = AttachedPath.path(file) else {
             return try read(list: values.node(TableFields.rows) ?? values.node)
         }
+        guard !parts.isEmpty else {
+            let reason = "it was not sent with the rule file; use sluice rules apply, or write the rows inline"
+            throw refusal(file, "its file \(path) cannot be read: \(reason)")
+        }
         let bytes: [UInt8]
-        do { bytes = try TableData.contents(parts) } catch {
+        do { bytes = try AttachedData.contents(parts, of: .table) } catch {
             throw refusal(file, "its file \(path) cannot be read: \(error.reason)")
         }
         guard RuleFileFinder.extensions.contains(where: { path.lowercased().hasSuffix(".\($0)") }) else {

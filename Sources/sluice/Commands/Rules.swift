@@ -60,7 +60,12 @@ extension Rules {
                 if !problems.hasErrors {
                     let also = warnings == 0 ? "" : ", \(count(warnings, "warning"))"
                     let hint = files == 0 ? "; subfolders are not searched" : ""
-                    print("\(count(rules, "rule")) in \(count(files, "file")): no errors\(also)\(hint)")
+                    let payloads = loaded.definition.payloads
+                    let others = [
+                        (payloads.schemas.count, "schema"), (payloads.declarations.count, "payload declaration"),
+                        (loaded.definition.validations.count, "validation"),
+                    ].filter { $0.0 > 0 }.map { ", " + count($0.0, $0.1) }.joined()
+                    print("\(count(rules, "rule"))\(others) in \(count(files, "file")): no errors\(also)\(hint)")
                 }
             }
             if problems.hasErrors || strict && warnings > 0 { throw ExitCode(1) }

@@ -12,6 +12,7 @@ import yaml
 from support.broker import ROOT, run_sluice
 
 RULE_ROOTS = {"version", "vars", "defaults", "connectors", "actions", "webhooks", "archive", "test_defaults"}
+RULE_ROOTS |= {"schema_registry", "payloads", "schema_validation"}
 # Its examples are wrong on purpose.
 DIAGNOSTICS = ROOT / "docs/reference/diagnostics.md"
 
@@ -49,6 +50,9 @@ MISTAKES = {
         ("rules: {r: {tests: [{expect: {mached: true}}]}}", "mached"),
         ("actions: {http: {a: {order: clint}}}", "clint"),
         ("actions: {http: {a: {dead_letter: {republsh: {}}}}}", "republsh"),
+        ("schema_registry: {schemas: {s: {type: avro, file: f}}}", "avro"),
+        ("payloads: {p: {topics: t, fromat: cbor}}", "fromat"),
+        ("schema_validation: {validations: [{name: v, checks: [{type: sql, sqk: s}]}]}", "sqk"),
         ("defaults: {connectors: {http: {pool: 1}}}", "pool"),
         ("webhooks: {w: {triger: t}}", "triger"),
         ("archive: {a: {retention: {max_aeg: 1d}}}", "max_aeg"),

@@ -1,0 +1,48 @@
+import Cluster
+import RuleFiles
+
+/// What the schemas, payload declarations and validations of one owner need from the cluster and its other owners.
+enum PayloadObjects {
+    /// The feature level at which a cluster can store the objects; 0 for any.
+    static func featureLevel(of objects: [RuleObject]) -> UInt32 {
+        objects.contains { RuleIndex.isAboutPayloads(id: $0.id) } ? ClusterFeatures.payloads : 0
+    }
+
+    /// Waits until the cluster has that level. An older node would accept the messages that the others reject.
+    static func requireFeatureLevel(for objects: [RuleObject], _ follower: StateFollower) throws(MetaFailure) {
+        guard let first = objects.first(where: { RuleIndex.isAboutPayloads(id: $0.id) }) else { return }
+        do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.payloads) } catch {
+            let reason =
+                "\(first.id) (\(first.origin)) needs feature level \(ClusterFeatures.payloads): \(error.message)"
+            throw error.kind == .conflict ? .conflict(reason: reason, next: "") : .refused(reason: reason, next: "")
+        }
+    }
+
+    /// The topics of the active declarations that a node's new files must not overlap.
+    ///
+    /// Those that its files have had are left out. Other nodes' copies keep a renamed declaration active until the last node
+    /// has the new files, and so no node could be the first.
+    static func claims(against node: String, in state: MetaState) -> TopicClaims {
+        guard state.rules.objects.contains(where: { $0.key.hasPrefix(prefix) && $0.value.owner != node }) else {
+            return TopicClaims()
+        }
+        let previous = state.rules.bundles[node].map { SubmittedRuleFiles($0, in: state) }
+        let former = previous.map { $0.notes.removed.union($0.objects.keys) } ?? []
+        return claims(in: state) { $0.owner != node && !former.contains($0.object.id) }
+    }
+
+    /// The topics of the chosen active declarations.
+    static func claims(in state: MetaState, of isChosen: (OwnedRuleObject) -> Bool) -> TopicClaims {
+        let chosen = state.rules.objects.values.filter { $0.object.id.hasPrefix(prefix) && isChosen($0) }
+        var claims = TopicClaims()
+        for (owner, objects) in Dictionary(grouping: chosen, by: \.owner).sorted(by: { $0.key < $1.key }) {
+            guard let bundle = state.rules.bundles[owner] else { continue }
+            claims.add(
+                Set(objects.map(\.object.id)), in: SubmittedRuleFiles.sources(of: bundle, in: state),
+                of: owner == RuleOwner.applied ? "the applied files" : owner)
+        }
+        return claims
+    }
+
+    private static let prefix = "payload:"
+}

@@ -1,0 +1,26 @@
+/// The objects of rule files that describe data, as opposed to rules and their actions.
+enum ResourceKind: String, CaseIterable {
+    case table, schema, payload, validation
+
+    /// As ``RuleIndexEntry/id``.
+    func id(_ name: String) -> String { "\(rawValue):\(name)" }
+
+    /// Nil for the id of another object.
+    init?(id: String) {
+        guard let kind = Self.allCases.first(where: { id.hasPrefix($0.id("")) }) else { return nil }
+        self = kind
+    }
+
+    /// The keys that lead to its objects.
+    var path: [String] {
+        switch self {
+        case .table: ["tables"]
+        case .schema: ["schema_registry", "schemas"]
+        case .payload: ["payloads"]
+        case .validation: ["schema_validation", "validations"]
+        }
+    }
+
+    /// In messages.
+    var noun: String { self == .payload ? "payload declaration" : rawValue }
+}
