@@ -106,7 +106,10 @@ extension Rules {
             let (sources, unreadable) = RuleFileFinder.sources(rules)
             let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
             // Nothing is sent, so an action that lacks its secret here does not matter.
-            let broken = loaded.broken.filter { isRuleID ? $0.key == "rule:\(sql)" : $0.key.hasPrefix("table:") }
+            let resources = ["table:", "schema:", "payload:"]
+            let broken = loaded.broken.filter {
+                isRuleID ? $0.key == "rule:\(sql)" : resources.contains(where: $0.key.hasPrefix)
+            }
             let problems = unreadable.filter { $0.severity == .error } + broken.values.joined()
             guard problems.isEmpty else {
                 Problems.print(problems)
