@@ -345,7 +345,7 @@ def test_a_field_that_the_schema_lacks_is_a_located_error(tmp_path):
             "on_change": {"fields": ["payload.sped"], "key": "${b.levl}"},
             "actions": [
                 {
-                    "republish": {"topic": "out/${payload.batery.level}", "payload": "${p.spede}"},
+                    "republish": {"topic": "out/${payload.batery.level}", "payload": "${p.velocity}"},
                     "when": "payload.battery.lvel > 1",
                 }
             ],
@@ -354,7 +354,7 @@ def test_a_field_that_the_schema_lacks_is_a_located_error(tmp_path):
     code, output = check(tmp_path, rules)
     assert code == 1, output
     lines = document(rules).splitlines()
-    for field in ("sped", "levl", "batery", "spede", "lvel"):
+    for field in ("sped", "levl", "batery", "velocity", "lvel"):
         (number,) = [number for number, line in enumerate(lines, 1) if f".{field}" in line]
         assert any(f"r.yaml:{number}:" in line and f"has no field `{field}`" in line for line in output.splitlines()), (
             output
