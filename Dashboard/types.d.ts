@@ -435,6 +435,32 @@ interface Job {
   resumable?: boolean;
   backfill?: { results: number };
 }
+interface PayloadReport {
+  payloads: PayloadCheck[];
+  missing_nodes: string[];
+}
+interface PayloadCheck {
+  id: string;
+  name: string;
+  topics: string[];
+  format?: string;
+  schema?: string;
+  message?: string;
+  on_invalid: string;
+  checked: number;
+  invalid: number;
+  rejected: number;
+  latest_errors: PayloadError[];
+}
+interface PayloadError {
+  at: number;
+  message_id: string;
+  topic: string;
+  clientid: string;
+  path?: string;
+  reason?: string;
+  offset?: number;
+}
 interface TraceStep {
   stage: string;
   time?: number;
@@ -448,6 +474,7 @@ interface TraceStep {
   until?: number;
   cause?: string;
   state?: TraceState;
+  fault?: string;
 }
 interface TraceState {
   start?: number;

@@ -3,7 +3,7 @@ import { h } from "../core/dom.js";
 import { duration, timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { icon } from "./icon.js";
-import { displayName, ruleLink, sinkLink } from "./links.js";
+import { displayName, payloadCheckLink, ruleLink, sinkLink } from "./links.js";
 import { nodeMessage } from "./states.js";
 
 /**
@@ -14,6 +14,7 @@ function subjectOf(kind, subject) {
   const ofRows = ["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed"];
   if (["action", "publishers_held", "destination_failing", ...ofRows].includes(kind)) return sinkLink(subject);
   if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
+  if (kind === "payloads_invalid") return payloadCheckLink(subject);
   return h("span", { class: "muted" }, displayName(subject));
 }
 

@@ -73,6 +73,11 @@ export function sinkLink(id, name = displayName(id)) {
   return link(href("actions", id), name);
 }
 
+/** @param {string} id a declaration's or a validation's */
+export function payloadCheckLink(id) {
+  return link(href("topics", "", { tab: "payloads" }), id.replace(/^\w+:/, ""));
+}
+
 /**
  * A number of failures, which links to them.
  * @param {number} count

@@ -39,6 +39,7 @@ function kinds() {
     ["action_removed", "warning", t("A removed action had queued rows")],
     ["rule_removed", "warning", t("A removed rule has undelivered rows")],
     ["rule_failing", "warning", t("A rule is failing")],
+    ["payloads_invalid", "warning", t("Many payloads are invalid")],
     ["sessions_not_replicated", "warning", t("Sessions are on one disk only")],
     ["rows_not_replicated", "warning", t("Queued rows are on one disk only")],
     ["session_log_lagging", "warning", t("A core's session store is lagging")],

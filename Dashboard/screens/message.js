@@ -11,7 +11,7 @@ import { payloadViewer } from "../components/code.js";
 import { coverageNotices, withoutGaps } from "../components/coverage.js";
 import { button } from "../components/form.js";
 import { card, padded, pageHeader, properties } from "../components/layout.js";
-import { clientLink, messageLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
+import { clientLink, messageLink, payloadCheckLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
 import { badge, emptyState, liveRegion, loadingState, notice } from "../components/states.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
 import { rowName, stateDetail } from "./messages/state-steps.js";
@@ -47,6 +47,9 @@ function explanation({ cause, message }) {
     removed: t("It was deleted or replaced, or exceeded a limit of the retainer."),
     restart: t("It may have been lost: a node has stopped or started since, and a crash loses the queues in memory."),
     unsent: t("The client has been offline since, but the message is not queued, and no drop is recorded."),
+    pass: t("It was passed on nevertheless."),
+    reject: t("It was rejected."),
+    disconnect: t("It was rejected, and its client was disconnected."),
     no_drops: t("No archive records the drops of its topic."),
     consumed: t("A rule with consume takes its topic, so it may have had no subscribers."),
     no_outcome: t("A subscription or a link may have ended in transit, or the archive did not record deliveries then."),
@@ -89,7 +92,8 @@ function description(step) {
 
 /** @param {TraceStep} step */
 function stepView(step) {
-  const link = { rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink;
+  const link =
+    step.outcome === "invalid" ? payloadCheckLink : ({ rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink);
   const [tone, text] = outcome(step.outcome);
   return h(
     "div",
@@ -101,6 +105,7 @@ function stepView(step) {
       step.subject && step.subject !== "republish" && link(step.subject),
       step.until && h("span", {}, t("until {time}", { time: timestamp(step.until) })),
       h("span", {}, description(step)),
+      step.fault && h("span", { class: "mono", lang: "en" }, step.fault),
     ),
     h("small", { class: "muted" }, step.time && [timeLabel(step.time), " · "], step.node),
   );
@@ -116,8 +121,9 @@ function notRecorded(howToRecord) {
 function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, coverage = [], recorded }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
-  const arrivals = steps.filter((step) => step.stage === "received").map((step) => step.outcome);
-  const isUnpublished = arrivals.length > 0 && arrivals.every((code) => code === "delayed" || code === "refused");
+  const arrivals = steps.filter((step) => step.stage === "received" && step.cause !== "pass");
+  const isUnpublished =
+    arrivals.length > 0 && arrivals.every((step) => ["delayed", "refused", "invalid"].includes(step.outcome));
   // Each stage needs an element of its own.
   const incomplete = () => missing.length > 0 && notRecorded(t("Not all nodes answered."));
   const none = (/** @type {string} */ stage, /** @type {string} */ text) =>
@@ -207,6 +213,17 @@ function messageView(row) {
   );
 }
 
+/**
+ * The row of a message that was rejected for its payload, and so has no publish.
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+async function rejectedRow(id, signal) {
+  /** @type {ArchivePage} */
+  const { data } = await post("archive/query", { id, events: ["message.dropped"], limit: 1 }, signal);
+  return data.find((row) => row.reason === "validation_failed");
+}
+
 /** @param {Page} page */
 export async function render({ root, id, signal }) {
   replace(root, loadingState());
@@ -215,6 +232,7 @@ export async function render({ root, id, signal }) {
     data: [row],
     meta,
   } = await post("archive/query", { id, events: ["message.publish"], limit: 1 }, signal);
+  const shown = row ?? (await rejectedRow(id, signal));
   const followUntil = Date.now() + FOLLOW_FOR;
   /** @type {Trace | null | undefined} */
   let latest;
@@ -250,9 +268,9 @@ export async function render({ root, id, signal }) {
     }),
     h(
       "div",
-      { class: row && "columns wide-left" },
+      { class: shown && "columns wide-left" },
       card(t("What happened"), null, trace.element),
-      row && messageView(row),
+      shown && messageView(shown),
     ),
   );
 }

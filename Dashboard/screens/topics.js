@@ -1,8 +1,9 @@
-// Live topics, retained messages and subscriptions.
+// Live topics, retained messages, subscriptions and payload formats.
 
 import { t } from "../core/i18n.js";
 import { tabbedScreen } from "../components/tabbed.js";
 import { explorer } from "./topics/explorer.js";
+import { payloadList } from "./topics/payloads.js";
 import { retainedList } from "./topics/retained.js";
 import { subscriptionList } from "./topics/subscriptions.js";
 
@@ -12,5 +13,6 @@ export function render(page) {
     explorer: [t("Explorer"), explorer],
     retained: [t("Retained messages"), retainedList],
     subscriptions: [t("Subscriptions"), subscriptionList],
+    payloads: [t("Payloads"), payloadList],
   });
 }

@@ -75,6 +75,8 @@ package enum ArchiveOperations {
 
     static func checkAccess(to filter: ArchiveFilter, _ caller: Caller) throws(ControlError) {
         if filter.condition != nil || filter.selection != nil { try Permission.administer.check(caller) }
+        // The record of an invalid message has member names of its payload.
+        if filter.series == .trace, filter.outcomes == nil { try Permission.administer.check(caller) }
     }
 
     /// - Throws: if the folder has no archive of that name.

@@ -40,6 +40,8 @@ package struct MetricsReport: ControlMessage {
     package var users: Int
     package var accessRules: Int
     package var bans: Int
+    /// Without their errors; nil from a node of version 0.3.
+    package var payloads: [PayloadCheckRecord]?
 
     package struct ConnectorState: ControlMessage {
         package var id: String
@@ -131,7 +133,12 @@ package enum MetricOperations {
                 "over_rule_limit": losses.overRuleLimit, "unstored": losses.unstored,
             ], deciders: try deciders.body(plane, caller, none), users: access.users.count,
             accessRules: access.rules.count,
-            bans: access.bans.list(now: Int64(plane.node.runtime.unixSeconds)).count)
+            bans: access.bans.list(now: Int64(plane.node.runtime.unixSeconds)).count,
+            payloads: try PayloadOperations.here.body(plane, caller, none).map { record in
+                var record = record
+                record.latestErrors = []
+                return record
+            })
     }
 
     /// A connector has no connection of its own: it counts as connected unless one of its actions or sources is disconnected.

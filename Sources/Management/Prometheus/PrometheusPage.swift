@@ -37,6 +37,7 @@ enum PrometheusPage: String, CaseIterable {
             if self == .own || self == .auth { writer.addAccess(report) }
             if self != .auth { writer.addRules(report) }
             if self == .own { writer.addDeliveries(report) }
+            if self == .own { writer.addPayloads(report.payloads ?? []) }
             if self == .own, let log = report.sessionLog { writer.addSessionLog(log, of: report.node) }
         }
         writer.commonLabels = []
@@ -197,6 +198,14 @@ private struct MetricWriter {
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)
         for reason in ["expired", "over_limit", "over_rule_limit", "unstored"] {
             add("dead_letters.dropped", .counter, report.deadLetters[reason] ?? 0, [("reason", reason)])
+        }
+    }
+
+    mutating func addPayloads(_ checks: [PayloadCheckRecord]) {
+        for check in checks {
+            addCounters(
+                "payload", ["checked": check.checked, "invalid": check.invalid, "rejected": check.rejected],
+                id: check.id)
         }
     }
 

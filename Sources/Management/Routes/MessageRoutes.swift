@@ -1,7 +1,7 @@
 import Control
 import JSONTree
 
-/// Publishing, routes, retained messages and the live tail.
+/// Publishing, routes, retained messages, payload checks and the live tail.
 enum MessageRoutes {
     struct TopicRoute: ControlMessage {
         var topic: String
@@ -10,7 +10,7 @@ enum MessageRoutes {
 
     private typealias Messages = MessageOperations
 
-    static let all = publishing + topics + retained + [TailStream.route]
+    static let all = publishing + topics + retained + payloads + [TailStream.route]
 
     private static let publishing: [Route] = [
         publish(
@@ -68,6 +68,15 @@ enum MessageRoutes {
             guard try request.run(Messages.deleteRetained, Target(id: request["topic"])).deleted > 0 else {
                 throw ControlError(.notFound, "Not Found.")
             }
+        },
+    ]
+
+    private static let payloads: [Route] = [
+        .get("/payloads", "List the declarations and validations, with their counts and latest errors") {
+            try $0.run(PayloadOperations.list, Empty())
+        },
+        .get("/payloads/{name}", "Show the declaration or validation with that name or id") {
+            try $0.run(PayloadOperations.show, Target(id: $0["name"]))
         },
     ]
 

@@ -17,7 +17,7 @@ struct Ctl: ParsableCommand {
             ClientCommands.self, SubscriptionCommands.self, TopicCommands.self, PublishCommand.self,
             RetainerCommands.self,
             DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, SinkCommands.self, SourceCommands.self,
-            DeadLetterCommands.self,
+            PayloadCommands.self, DeadLetterCommands.self,
             ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
             AccessCommands.self,
             UserCommands.self,

@@ -32,6 +32,8 @@ package struct MessageTrace: ControlMessage {
         package var cause: String?
         /// Of the step of a rule's state, and of an action's step if the message is in several rows of that rule.
         package var state: State?
+        /// Of an invalid payload: its failing path and the reason, for a caller who may see payloads.
+        package var fault: String?
 
         package struct State: ControlMessage {
             /// Of the window, in milliseconds since 1970.

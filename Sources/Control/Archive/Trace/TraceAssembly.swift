@@ -12,6 +12,7 @@ struct TraceAssembly {
     private var trace: MessageTrace
     private var rows: TraceSearch.Rows
     private let state: StateSteps
+    private let validations: ValidationSteps
     private let coverage: TraceCoverage
     /// Whether its lack of a record shows that no rule saw it.
     private let hadNoRules: Bool
@@ -48,6 +49,7 @@ struct TraceAssembly {
         self.trace = trace
         self.rows = rows
         self.state = state
+        validations = ValidationSteps(state.records, showsFaults: caller.seesPayloads)
         self.coverage = coverage
         self.hadNoRules = hadNoRules
     }
@@ -63,9 +65,10 @@ struct TraceAssembly {
         let subscribers = try subscriberSteps(
             isForwarded: recorded.isForwarded || state.steps.contains { $0.stage == .sink }, isInState: state.isTaken)
         trace.steps = ArrivalSteps.steps(rows.messages, rules: recorded.rules) + (waiting.map { [$0.step] } ?? [])
-        trace.steps += addingAttempts(to: recorded.steps) + state.steps + subscribers
+        trace.steps += validations.steps + addingAttempts(to: recorded.steps) + state.steps + subscribers
         let isUnpublished =
-            waiting != nil || rows.arrival == nil && rows.messages.contains(where: \.isDroppedUnpublished)
+            waiting != nil || validations.isRejected
+            || rows.arrival == nil && rows.messages.contains(where: \.isDroppedUnpublished)
         trace.recorded = isRecorded || isUnpublished
         if isRecorded || isUnpublished {
             trace.skippedRules = []
