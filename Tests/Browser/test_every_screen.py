@@ -51,6 +51,7 @@ def tour(tab, message_id):
         (("",), {}, ["Add a node", "Drain", "Preferences"]),
         (("topics",), {"tab": "retained"}, ["Payload"]),
         (("topics",), {"tab": "subscriptions"}, []),
+        (("topics",), {"tab": "payloads"}, []),
         (("clients",), {}, []),
         (("clients", CLIENT_ID), {}, ["Ban"]),
         (("rules",), {}, ["History"]),

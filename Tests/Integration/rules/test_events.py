@@ -38,6 +38,8 @@ actions:
     all: {{path: "all.jsonl", batch: {{max_messages: 100, max_wait: 20ms}}}}
     published: {{path: "published.jsonl", batch: {{max_messages: 100, max_wait: 20ms}}}}
 {files}
+payloads:
+  typed: {{topics: typed, format: json}}
 rules:
   all: {{sql: 'SELECT * FROM "$events/#"', actions: ["file:all"], undefined_as: "null"}}
   published: {{sql: 'SELECT * FROM "t/#"', actions: ["file:published"], undefined_as: "null"}}
@@ -67,6 +69,7 @@ def story():
         subject.send(packet(PUBREC, 0, struct.pack(">H", 2)))
         subject.ping()
         other.publish("nobody/listens", b"x", qos=1)
+        other.publish("typed", b"no JSON", qos=1)
         other.subscribe("own", qos=1, options=NO_LOCAL)
         other.publish("own", b"x", qos=1)
         subject.unsubscribe("t/+")
@@ -255,7 +258,6 @@ rules:
 
 
 @pytest.mark.parametrize("topic, message", [
-    ("$events/schema_validation_failed", "SQL103: `$events/schema_validation_failed` never occurs: there is no schema validation"),
     ("$events/message_transformation/failed",
      "SQL103: `$events/message_transformation/failed` never occurs: there is no message transformation"),
     ("$events/message_publish", "SQL103: `$events/message_publish`: published messages are selected by topic"),

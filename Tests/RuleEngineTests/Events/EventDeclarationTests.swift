@@ -44,6 +44,10 @@ import Testing
             "id reason from_clientid from_username clientid username payload peerhost peername topic qos flags pub_props publish_received_at"
         ),
         (
+            .schemaValidationFailed,
+            "id validation clientid username payload peerhost peername topic qos flags pub_props publish_received_at kind action path reason offset"
+        ),
+        (
             .clientConnected,
             "clientid username mountpoint peername sockname proto_name proto_ver keepalive clean_start receive_maximum expiry_interval is_bridge conn_props connected_at client_attrs"
         ),

@@ -45,6 +45,7 @@ import Testing
         ("$events/session/#", [.sessionSubscribed, .sessionUnsubscribed]),
         ("$events/message/+", [.messageDelivered, .messageAcked, .messageDropped, .deliveryDropped]),
         ("$events/sys/+", [.alarmActivated, .alarmDeactivated]),
+        ("$events/schema_validation/+", [.schemaValidationFailed]),
         ("$events/+/connected", [.clientConnected]),
         ("$events/session_subscribed/#", [.sessionSubscribed]),
     ])
@@ -55,14 +56,6 @@ import Testing
     }
 
     @Test(arguments: [
-        (
-            "$events/schema_validation_failed",
-            "SQL103 `$events/schema_validation_failed` never occurs: there is no schema validation ()"
-        ),
-        (
-            "$events/schema_validation/+",
-            "SQL103 `$events/schema_validation/+` never occurs: there is no schema validation ()"
-        ),
         (
             "$events/message_transformation/failed",
             "SQL103 `$events/message_transformation/failed` never occurs: there is no message transformation ()"

@@ -62,6 +62,7 @@ def rules(url: str) -> dict:
     return {
         "version": 1,
         "archive": {"flow": {"trigger": "fate/#", "deliveries": ["fate/#"]}},
+        "payloads": {"strict": {"topics": "fate/validation_failed", "format": "json", "on_invalid": "reject"}},
         "rules": {
             "passes": rule("fate/through_rules", "passes"),
             "filters": rule("fate/through_rules", "never", rest="WHERE payload = 'other'"),
@@ -377,6 +378,13 @@ def topic_refused(world: World, topic: str) -> None:
     message = world.publish(f"$delayed/soon/{topic}").dropped("topic_refused")
     message.has("received", message.publisher, "refused")
     assert message.code == 0x90
+
+
+@fate
+def validation_failed(world: World, topic: str) -> None:
+    message = world.publish(topic).dropped("validation_failed")
+    message.has("received", message.publisher, "refused").has("received", "payload:strict", "invalid", "reject")
+    assert message.code == 0x99
 
 
 @fate
