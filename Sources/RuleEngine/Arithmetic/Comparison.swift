@@ -180,9 +180,13 @@ extension Operators {
         }
     }
 
+    /// A big integer lies beyond all others, and its highest word is not zero.
     private static func bigOrder(_ a: Value, _ b: Value) -> Int {
-        guard let left = BigInteger(a), let right = BigInteger(b) else { return 0 }
-        return left.order(right)
+        let left = a.magnitude
+        let right = b.magnitude
+        let order = (a.flag == 1 ? -left.count : left.count) - (b.flag == 1 ? -right.count : right.count)
+        guard order == 0, let word = left.indices.last(where: { left[$0] != right[$0] }) else { return order.signum() }
+        return (left[word] < right[word]) == (a.flag == 1) ? 1 : -1
     }
 
     /// Exact, also where a double cannot hold the integer.
@@ -191,13 +195,9 @@ extension Operators {
             let value = Double(integer.integer)
             return value < float ? -1 : value == float ? 0 : 1
         }
-        if integer.kind == .integer, let whole = Int(exactly: float.rounded(.towardZero)), whole != integer.integer {
-            return integer.integer < whole ? -1 : 1
-        }
-        guard let value = BigInteger(integer) else { return 0 }
-        let whole = BigInteger(truncating: float)
-        if value != whole { return value < whole ? -1 : 1 }
-        let fraction = float - float.rounded(.towardZero)
-        return fraction > 0 ? -1 : fraction < 0 ? 1 : 0
+        // The integer is beyond 2^53, where floats have no fractions.
+        if let whole = Int(exactly: float.rounded(.towardZero)) { return numberOrder(integer, .integer(whole)) }
+        guard integer.kind == .bigInteger, let value = BigInteger(integer) else { return float > 0 ? -1 : 1 }
+        return value.order(BigInteger(truncating: float))
     }
 }
