@@ -43,6 +43,10 @@ export RAFT_PREFIX
 RULE_VECTORS ?=
 override RULE_VECTORS := $(if $(RULE_VECTORS),$(if $(wildcard $(RULE_VECTORS)/*.jsonl),$(abspath $(RULE_VECTORS))))
 export RULE_VECTORS
+# The folder of the JSON Schema Test Suite that has draft7/ and draft2020-12/:
+JSON_SCHEMA_SUITE ?=
+override JSON_SCHEMA_SUITE := $(if $(JSON_SCHEMA_SUITE),$(if $(wildcard $(JSON_SCHEMA_SUITE)/draft7/*.json),$(abspath $(JSON_SCHEMA_SUITE))))
+export JSON_SCHEMA_SUITE
 # check-data and check-interface, which compare the binary with released versions:
 RELEASED ?=
 
