@@ -21,6 +21,7 @@ package struct EMQXConversion {
         let context = ImportContext(input, folder: folder, report: builder)
         let ruleFiles = try RuleSetConverter(context).convert()
         let configuration = try ConfigurationConverter(context, allowsAnonymous: options.allowsAnonymous).convert()
+        ValidationConverter.addNotice(context)
         input.unread.report(to: builder)
         guard context.usesInput || input.ports != nil else {
             let reason = builder.report.items.first { $0.status.isLeftOut }

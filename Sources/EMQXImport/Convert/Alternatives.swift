@@ -11,9 +11,8 @@ enum Alternatives {
         "opentelemetry": "Read metrics from prometheus.listen.",
         "slow_subs": "Watch client queues with `sluice ctl clients list`.",
         "topic_metrics": "A rule without actions counts the messages of its topics.",
-        "schema_validation": "Sluice does not reject messages by content. Republish valid ones with a rule.",
-        "message_transformation": "Transform messages with a rule and republish them.",
-        "schema_registry": "Rules decode JSON; decode other formats in the webhook's receiver.",
+        "message_transformation":
+            "Subscribers and rules get the messages as they were published. Transform them with a rule and republish them.",
         "broker": "Sluice has one strategy for all shared subscriptions, mqtt.shared_subscription_strategy.",
         "rules": "EMQX reads rules from rule_engine.rules; move them there and import again.",
     ]
@@ -39,6 +38,10 @@ enum Alternatives {
     static func forSink(type: String) -> String {
         "Sluice has no integration of the type \(type). "
             + "Use an http action to send rows to a service that writes them, or use a file action."
+    }
+
+    static func forSchema(type: String) -> String {
+        "Sluice has no schemas of the type \"\(type)\". Use protobuf or JSON Schema, or decode payloads in a webhook's receiver."
     }
 
     static func forArchiveMember(_ name: String) -> String {

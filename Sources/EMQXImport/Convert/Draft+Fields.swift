@@ -107,7 +107,7 @@ extension Draft {
         return node.flatMap { field.read($0, &reading) }.map { "\($0)" == "\(value)" } ?? false
     }
 
-    private static func hasLoadTimeReference(_ text: String) -> Bool {
+    static func hasLoadTimeReference(_ text: String) -> Bool {
         text.utf8.contains(UInt8(ascii: "$")) && ["env", "file", "var", "node"].contains { text.contains("${\($0):") }
     }
 }

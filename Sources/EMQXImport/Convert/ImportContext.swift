@@ -14,11 +14,13 @@ final class ImportContext {
     let folder: String
     let report: ReportBuilder
     var fileNames = UniqueNames()
-    /// Secrets, certificates and access lists of the imported objects.
+    /// Secrets, certificates, access lists and schemas of the imported objects.
     var files: [OutputFile] = []
     /// Whether the output has anything of the input.
     var usesInput = false
     var builtInUsers: BuiltInUsers?
+    /// The validations that refuse messages in EMQX and are left out.
+    var missingValidations: [String] = []
 
     init(_ input: EMQXInput, folder: String, report: ReportBuilder) {
         self.input = input

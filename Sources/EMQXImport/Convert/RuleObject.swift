@@ -1,8 +1,9 @@
 import EMQXSyntax
 
-/// A converted connector, action, source or rule.
+/// A converted connector, action, source, rule, schema or validation.
 struct RuleObject {
-    enum Kind: String { case connectors, actions, sources, rules }
+    /// An object may need those of the kinds before it.
+    enum Kind: String, CaseIterable { case schemas, validations, connectors, actions, sources, rules }
 
     /// An entry of a rule's `actions` or of an action's `fallback_actions`.
     enum Target {
@@ -12,7 +13,7 @@ struct RuleObject {
     }
 
     let kind: Kind
-    /// Empty for a rule.
+    /// Empty for a rule, a schema and a validation.
     let type: String
     let name: String
     let draft: Draft
@@ -20,10 +21,14 @@ struct RuleObject {
     var targets: [Target] = []
     /// Whether it had targets in EMQX.
     var hadTargets = false
+    /// What the `file` of a schema holds.
+    var schemaText: String?
 
     /// As `LoadedRules.broken` names it.
     var id: String {
         switch kind {
+        case .schemas: "schema:\(name)"
+        case .validations: "validation:\(name)"
         case .connectors: "connector:\(type):\(name)"
         case .actions: "\(type):\(name)"
         case .sources: "source:\(type):\(name)"
@@ -37,9 +42,24 @@ struct RuleObject {
     var sourceIDs: [String] { value["sql"]?.text.matches(of: /\$bridges\/([\w:-]+)/).map { "source:\($0.1)" } ?? [] }
     var actionIDs: [String] { targets.compactMap { if case .action(let id) = $0 { id } else { nil } } }
 
-    /// The object below its roots in a rule file.
-    var document: Setting {
+    /// The schemas that its checks and its SQL name.
+    var schemaNames: [String] {
+        let parts = kind == .rules ? [value] : kind == .validations ? value["checks"]?.items ?? [] : []
+        // Comments and strings are matched so that they are skipped.
+        let call = /--[^\r\n]*|'[^']*'|"[^"]*"|schema_(?:decode|encode|check)\s*\(\s*'([^']*)'/
+        return parts.flatMap { part in
+            [part["schema"]?.text] + (part["sql"]?.text ?? "").matches(of: call).map { $0.1.map(String.init) }
+        }.compactMap { $0 }
+    }
+
+    /// Adds the object below its roots in a rule file.
+    /// - Parameter inliningSchema: whether a schema gets its text instead of its file, which is not written yet.
+    func add(to document: inout Setting, inliningSchema: Bool) {
         var value = value
+        if inliningSchema, let schemaText {
+            value["file"] = nil
+            value["source"] = .text(schemaText)
+        }
         let items = targets.map { target in
             switch target {
             case .action(let id): Setting.text(id)
@@ -47,6 +67,13 @@ struct RuleObject {
             }
         }
         if !items.isEmpty { value[kind == .rules ? "actions" : "dead_letter"] = .list(items) }
-        return .nested([kind.rawValue] + (kind == .rules ? [] : [type]) + [name], value)
+        switch kind {
+        case .schemas: document.merge(.nested(["schema_registry", "schemas", name], value))
+        case .validations:
+            let earlier = document.at("schema_validation.validations")?.items ?? []
+            document.merge(.nested(["schema_validation", "validations"], .list(earlier + [value])))
+        case .rules: document.merge(.nested([kind.rawValue, name], value))
+        case .connectors, .actions, .sources: document.merge(.nested([kind.rawValue, type, name], value))
+        }
     }
 }

@@ -1,15 +1,17 @@
 import ConfigSchema
 import EMQXSyntax
+import RuleEngine
 import RuleFiles
 
-/// Builds the rule files: one for each rule, with the actions and connectors that only it uses, and one for the rest.
-/// It loads them as a node would, and leaves objects out until they load.
+/// Builds the rule files: one for each rule, with the actions and connectors that only it uses, one for schemas and
+/// validations, and one for the rest. It loads them as a node would, and leaves objects out until they load.
 final class RuleSetConverter {
     private let context: ImportContext
     private var objects: [RuleObject] = []
 
     /// No rule's name begins with an underscore.
     private static let sharedFile = "_shared"
+    private static let schemaFile = "_schemas"
 
     init(_ context: ImportContext) { self.context = context }
 
@@ -17,9 +19,10 @@ final class RuleSetConverter {
         let sinks = SinkConverter(context)
         sinks.convert()
         objects = sinks.objects + RuleConverter(context: context).convert(adding: sinks.implicitRules)
+        objects += SchemaConverter(context: context).convert() + ValidationConverter(context: context).convert()
         while true {
             removeBlocked()
-            let files = render()
+            let files = render(inliningSchemas: true)
             let options = RuleFileLoader.LoadOptions(
                 environment: context.environment(adding: objects.flatMap(\.draft.files)),
                 dataDirectory: context.folder + "/data")
@@ -28,21 +31,27 @@ final class RuleSetConverter {
                 try block(by: loaded)
                 continue
             }
+            noteDifferences(in: loaded.definition)
             acceptAll()
             context.report.report.warnings = loaded.problems.filter { $0.severity == .warning }.truncated().map(
                 \.headline)
-            return files
+            return render(inliningSchemas: false)
         }
     }
 
-    /// Removes objects with blockers, the actions of removed connectors, and references to removed actions.
+    /// Removes objects with blockers, the users of removed connectors and schemas, and references to removed actions.
     private func removeBlocked() {
-        let connectors = Set(objects.filter { $0.draft.blockers.isEmpty }.map(\.id))
+        let remaining = Set(objects.filter { $0.draft.blockers.isEmpty }.map(\.id))
         for object in objects where object.draft.blockers.isEmpty {
-            guard let id = object.connectorID, !connectors.contains(id) else { continue }
+            for name in Set(object.schemaNames).sorted() where !remaining.contains("schema:\(name)") {
+                object.draft.blockers.append("Its schema \(name) is left out, or is not in the input.")
+            }
+            guard let id = object.connectorID, !remaining.contains(id) else { continue }
             object.draft.blockers.append("Its connector \(id.dropFirst(10)) is left out, or is not in the input.")
         }
-        for object in objects where !object.draft.blockers.isEmpty { object.draft.reject() }
+        for object in objects where !object.draft.blockers.isEmpty {
+            if object.kind == .validations { ValidationConverter.reject(object) } else { object.draft.reject() }
+        }
         objects.removeAll { !$0.draft.blockers.isEmpty }
         let actions = Set(objects.filter { $0.kind == .actions }.map(\.id))
         for index in objects.indices {
@@ -63,7 +72,7 @@ final class RuleSetConverter {
 
     /// Blocks the first kind of object that has errors; the errors of later kinds may only follow from those.
     private func block(by loaded: LoadedRules) throws {
-        for kind in [RuleObject.Kind.connectors, .actions, .sources, .rules] {
+        for kind in RuleObject.Kind.allCases {
             let broken = objects.filter { $0.kind == kind && loaded.broken[$0.id]?.isEmpty == false }
             for object in broken {
                 object.draft.blockers += loaded.broken[object.id, default: []].prefix(3).map(\.sentence)
@@ -81,6 +90,18 @@ final class RuleSetConverter {
         guard objects.allSatisfy(\.draft.blockers.isEmpty), let problem = errors.values.first else { return }
         throw ImportFailure(
             .unwritableOutput, "the converted rules do not load: \(problem.message)", hint: nil, file: problem.file)
+    }
+
+    private func noteDifferences(in definition: RuleSetDefinition) {
+        let transformations = MessageTransformations(context)
+        let topics = Dictionary(definition.rules.map { ($0.id, $0.compiled.topics) }) { first, _ in first }
+        for object in objects {
+            if object.kind == .schemas { SchemaConverter.noteDifferences(of: object, in: definition.payloads) }
+            for name in transformations.names(before: object.kind == .rules ? topics[object.name] ?? [] : []) {
+                object.draft.changes.append(
+                    "It gets its messages without the transformation \(name), which is left out.")
+            }
+        }
     }
 
     private func acceptAll() {
@@ -105,6 +126,9 @@ final class RuleSetConverter {
             let file = names.make(from: rule.name)
             for id in [rule.id] + rule.actionIDs + rule.sourceIDs { place(id, in: file) }
         }
+        for object in objects where object.kind == .schemas || object.kind == .validations {
+            files[object.id] = Self.schemaFile
+        }
         for action in objects where action.kind == .actions {
             for id in action.actionIDs { files[id] = Self.sharedFile }
         }
@@ -116,10 +140,12 @@ final class RuleSetConverter {
     }
 
     /// The files do not say `version: 1`, so that templates mean exactly what they mean in EMQX.
-    private func render() -> [OutputFile] {
+    private func render(inliningSchemas: Bool) -> [OutputFile] {
         let paths = filePaths()
         var documents: [String: Setting] = [:]
-        for object in objects { documents[paths[object.id] ?? "", default: .map()].merge(object.document) }
+        for object in objects {
+            object.add(to: &documents[paths[object.id] ?? "", default: .map()], inliningSchema: inliningSchemas)
+        }
         return documents.sorted { $0.key < $1.key }.map { path, document in
             OutputFile(path: path, bytes: Array(YAMLWriter.document(document).utf8), isSecret: false)
         }

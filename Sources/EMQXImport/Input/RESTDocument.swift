@@ -11,6 +11,7 @@ struct RESTDocument {
         "id", "type", "name", "namespace", "status", "status_reason", "node_status", "error", "metrics", "node_metrics",
         "running", "current_connections", "actions", "sources", "rules",
     ]
+    private static let schemaTypes = ["avro", "protobuf", "json", "external_http"]
     private static let ruleStateKeys = ["id", "from", "created_at", "last_modified_at", "namespace", "action_details"]
 
     init(report: ReportBuilder) { self.report = report }
@@ -18,7 +19,7 @@ struct RESTDocument {
     /// Whether a document is an API object or a list of them, rather than a configuration.
     static func isOne(_ document: Setting) -> Bool {
         document.kind == .list || document["data"]?.kind == .list || document["sources"]?.kind == .list
-            || ["sql", "mechanism", "type", "no_match", "ignore_sys_message"].contains {
+            || ["sql", "mechanism", "type", "no_match", "ignore_sys_message", "failure_action"].contains {
                 document[$0]?.isScalar == true
             }
     }
@@ -42,6 +43,15 @@ struct RESTDocument {
         } else if object["mechanism"] != nil {
             object["id"] = nil
             append(object, to: ["authentication"])
+        } else if object["failure_action"] != nil {
+            let isValidation = object["checks"] != nil
+            append(
+                object,
+                to: isValidation
+                    ? ["schema_validation", "validations"] : ["message_transformation", "transformations"])
+        } else if let type, let name, Self.schemaTypes.contains(type) {
+            object["name"] = nil
+            configuration.merge(.nested(["schema_registry", "schemas", name], object))
         } else if let type, let name {
             addNamed(object, type: type, name: name)
         } else if type != nil {
@@ -53,7 +63,7 @@ struct RESTDocument {
         } else {
             report.add(
                 "an object of \(file.name)", .leftOut,
-                "It is not a rule, connector, action, bridge, listener, authenticator or authorization source.",
+                "It is not a rule, connector, action, bridge, schema, validation, listener, authenticator or authorization source.",
                 at: object.place)
         }
     }

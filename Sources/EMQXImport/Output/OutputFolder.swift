@@ -10,6 +10,8 @@ package struct OutputFile: Sendable {
     package let bytes: [UInt8]
     /// Only its owner may read it.
     package let isSecret: Bool
+
+    fileprivate var isSchema: Bool { path.hasPrefix("rules/schemas/") }
 }
 
 /// The folder that an import writes to.
@@ -42,6 +44,7 @@ package struct OutputFolder {
         }
         if files.contains(where: \.isSecret) { try Self.makeFolder("\(path)/secrets", mode: 0o700) }
         if files.contains(where: { $0.path.hasPrefix("certs/") }) { try Self.makeFolder("\(path)/certs", mode: 0o777) }
+        if files.contains(where: \.isSchema) { try Self.makeFolder("\(path)/rules/schemas", mode: 0o777) }
         for file in files { try write(file, overwrites: overwrites) }
         return others
     }
@@ -59,7 +62,7 @@ package struct OutputFolder {
     }
 
     private func otherRuleFiles(besides files: [OutputFile]) throws -> [String] {
-        let own = files.filter { $0.path.hasPrefix("rules/") }.map {
+        let own = files.filter { $0.path.hasPrefix("rules/") && !$0.isSchema }.map {
             SourceFile(name: "\(path)/\($0.path)", bytes: $0.bytes)
         }
         let names = Set(own.map(\.name))

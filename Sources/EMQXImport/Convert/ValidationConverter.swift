@@ -1,0 +1,67 @@
+import EMQXSyntax
+
+/// Converts `schema_validation.validations`, whose keys rule files take as they are.
+struct ValidationConverter {
+    let context: ImportContext
+
+    func convert() -> [RuleObject] {
+        var sources: [Setting] = []
+        for (key, value) in context.entries(of: context.source.take("schema_validation"), "schema_validation") {
+            if key == "validations" {
+                sources = value.elements
+            } else if !value.isBlank {
+                context.report.add("schema_validation.\(key)", .leftOut, "Sluice has no key \(key).", at: value.place)
+            }
+        }
+        var names = UniqueNames()
+        var unused = Set(sources.compactMap { $0["name"]?.text }.filter(UniqueNames.isValid))
+        for name in unused { names.reserve(name) }
+        return sources.map { source in
+            let given = source["name"]?.text ?? ""
+            let name = unused.remove(given) ?? names.make(from: given)
+            let draft = Draft("schema_validation.validations.\(name)", source, context)
+            if name != given { draft.changes.append("It is named \(name), since its name is invalid or not unique.") }
+            return validation(name, source, draft)
+        }
+    }
+
+    private func validation(_ name: String, _ source: Setting, _ draft: Draft) -> RuleObject {
+        var validation = RuleObject(kind: .validations, type: "", name: name, draft: draft)
+        var value = Setting.map(["name": .text(name)])
+        for (key, member) in source.entries where key != "name" && !member.isBlank {
+            switch key {
+            case "log_failure": draft.keysWithoutEffect.append(key)
+            case "enable" where member.isTrue: break
+            case "topics", "tags", "checks": value[key] = .list(member.elements)
+            default: value[key] = member
+            }
+        }
+        validation.value = value
+        if value.containsText(where: Draft.hasLoadTimeReference) {
+            draft.blockers.append("It holds text such as ${env:…}, which Sluice would expand.")
+        }
+        for type in Set((value["checks"]?.items ?? []).compactMap { $0["type"]?.text }).sorted()
+        where !["sql", "json", "protobuf"].contains(type) {
+            draft.blockers.append(Alternatives.forSchema(type: type))
+        }
+        return validation
+    }
+
+    /// Reports a validation that cannot be imported.
+    static func reject(_ validation: RuleObject) {
+        let draft = validation.draft
+        guard validation.value.isEnabled else { return draft.skipAsDisabled() }
+        guard validation.value["failure_action"]?.text != "ignore" else { return draft.reject() }
+        let topics = (validation.value["topics"]?.items ?? []).map(\.text).joined(separator: ", ")
+        draft.reject("Without it, Sluice accepts messages on \(topics) that EMQX refuses.")
+        draft.context.missingValidations.append(validation.name)
+    }
+
+    /// Tells at the top of the report that the output refuses less than the input.
+    static func addNotice(_ context: ImportContext) {
+        guard !context.missingValidations.isEmpty else { return }
+        context.report.report.notices.append(
+            "Sluice accepts messages that EMQX refuses, since these validations are left out: "
+                + "\(context.missingValidations.joined(separator: ", ")).")
+    }
+}
