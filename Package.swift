@@ -69,6 +69,9 @@ let package = Package(
         // jq programs in a process of their own. Nothing is linked: that process looks for libjq itself.
         .target(name: "CJQ", path: "Sources/System/CJQ"),
 
+        // libprotobuf's .proto compiler, behind a C interface.
+        .target(name: "CProtobuf", path: "Sources/System/CProtobuf", linkerSettings: [.linkedLibrary("protobuf")]),
+
         // The C library's DNS look-ups.
         .target(name: "CResolver", path: "Sources/System/CResolver", linkerSettings: [.linkedLibrary("resolv")]),
 
@@ -185,7 +188,7 @@ let package = Package(
             name: "RuleFiles",
             dependencies: [
                 "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue", "Archive", "Topics", "Buffers",
-                "JSONTree", "CZlib", "TLS",
+                "JSONTree", "CZlib", "CProtobuf", "TLS",
             ],
             swiftSettings: settings),
         .target(
@@ -324,7 +327,8 @@ let package = Package(
                 "Buffers", log,
             ],
             swiftSettings: unoptimised),
-    ]
+    ],
+    cxxLanguageStandard: .cxx17
 )
 
 // Every Swift file gets the `assert` of the module Assertions, without an import that could be forgotten.
