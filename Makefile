@@ -200,7 +200,10 @@ bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; 
 	@scripts/setup.sh build
 	$(BUILD) -c release --product RuleBench
 	@$(CC) -O2 -shared -fPIC -o .build/malloc_count.so Benchmarks/malloc_count.c
-	@MALLOC_COUNT_FILE=.build/malloc_count LD_PRELOAD=.build/malloc_count.so .build/release/RuleBench $(BENCH_ARGS)
+	@$(CXX) -O2 -o .build/protobuf_json Benchmarks/protobuf_json.cpp -lprotobuf
+	@reference=$$(.build/protobuf_json Benchmarks/RuleBench/Payloads); \
+	    MALLOC_COUNT_FILE=.build/malloc_count LD_PRELOAD=.build/malloc_count.so \
+	    .build/release/RuleBench --libprotobuf "$$reference" $(BENCH_ARGS)
 
 .PHONY: bench-cluster
 bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failover'; --list)

@@ -14,6 +14,8 @@ struct TypedRows {
     let measure: Measure
     let json: [UInt8]
     let protobuf: [UInt8]
+    /// The nanoseconds that libprotobuf takes to parse the message and print it as JSON.
+    let libprotobuf: Double?
 
     func rows(_ isWanted: (String) -> Bool, _ body: (Row) -> Void) {
         for (statement, sql) in Self.statements {
@@ -28,7 +30,12 @@ struct TypedRows {
                 guard typed.text == twin.text else { fail("\(format) gives \(typed.text), and JSON \(twin.text)") }
                 // The whole protobuf message has libprotobuf as its reference, which `make bench-rules` runs too.
                 let target = format != .protobuf ? 1.5 : statement == "fields" ? 1 : nil
-                rows("\(statement) \(format)", base: base, unit: "× JSON", target: target, typed.run).forEach(body)
+                let measured = rows("\(statement) \(format)", base: base, unit: "× JSON", target: target, typed.run)
+                measured.forEach(body)
+                guard target == nil, let libprotobuf else { continue }
+                body(Row(name: "whole libprotobuf", unit: "ns", target: nil, reached: libprotobuf))
+                let ratio = measured[0].reached / libprotobuf
+                body(Row(name: "whole protobuf beside it", unit: "× libprotobuf", target: 0.5, reached: ratio))
             }
         }
         if isWanted("validate json") { validation().forEach(body) }

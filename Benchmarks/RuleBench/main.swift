@@ -27,6 +27,8 @@ struct Options {
     var repetitions: Int?
     /// Print what evaluations take that hit a bound, and nothing else.
     var showsBounds = false
+    /// The nanoseconds that Benchmarks/protobuf_json.cpp has measured.
+    var libprotobuf: Double?
 
     init(_ arguments: [String]) {
         var rest = arguments.dropFirst()
@@ -44,6 +46,7 @@ struct Options {
             case "--only": only = value
             case "--payloads": folder = value
             case "--runs": measure.runs = max(1, Int(value) ?? 5)
+            case "--libprotobuf": libprotobuf = Double(value)
             case "--repeat": repetitions = Int(value)
             default: fail("there is no option \(option)")
             }
@@ -57,7 +60,7 @@ let bench = Bench(
 
 let typed = TypedRows(
     measure: options.measure, json: read(options.folder + "/vehicle.json"),
-    protobuf: read(options.folder + "/vehicle.bin"))
+    protobuf: read(options.folder + "/vehicle.bin"), libprotobuf: options.libprotobuf)
 
 if let repetitions = options.repetitions {
     guard let evaluation = bench.evaluation(named: options.only) ?? typed.evaluation(named: options.only) else {
