@@ -87,6 +87,12 @@ import Testing
         #expect(found.count == 1 && found.allSatisfy { $0.hasPrefix("r1.yaml:\(place): error FILE004") }, "\(found)")
     }
 
+    @Test func `a keyword without effect is a warning`() {
+        let loaded = load("schema_registry: {schemas: {s: {type: json, source: {then: false}}}}")
+        #expect(loaded.problems.map { $0.headline.hasPrefix("r1.yaml:1:54: warning FILE004") } == [true])
+        #expect(loaded.definition.payloads.schemas["s"] != nil)
+    }
+
     @Test func `only the rules that need a broken schema are broken with it`() {
         let loaded = load(
             """

@@ -32,13 +32,14 @@ extension RuleSchemas {
     {
         guard let values = SchemaFields.all.read(entry.value, &context) else { return nil }
         var reader = SchemaReader(entry, values, in: documents)
-        do throws(SchemaFailure) { return try reader.read() } catch {
-            for var problem in error.problems {
-                problem.message = "schema \(entry.name): \(problem.message)"
-                context.report(problem)
-            }
-            return nil
+        var definition: SchemaDefinition?
+        var errors: [ConfigProblem] = []
+        do throws(SchemaFailure) { definition = try reader.read() } catch { errors = error.problems }
+        for var problem in errors + reader.warnings {
+            problem.message = "schema \(entry.name): \(problem.message)"
+            context.report(problem)
         }
+        return definition
     }
 
     /// The schema that a key names; nil after a report. The errors of a broken schema are reported again, so that they are

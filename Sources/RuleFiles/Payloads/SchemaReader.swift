@@ -12,6 +12,8 @@ struct SchemaReader {
     private let documents: RuleDocuments
     /// By the names that the compiler knows them by.
     private var texts: [String: SchemaText] = [:]
+    /// About the keywords of a JSON Schema that have no effect.
+    private(set) var warnings: [ConfigProblem] = []
 
     init(_ entry: YAMLEntry, _ values: ConfigValues, in documents: RuleDocuments) {
         self.entry = entry
@@ -40,6 +42,8 @@ struct SchemaReader {
                 let validator = try Self.jsonCache.object(for: content) { () throws(JSONSchemaValidator.Problem) in
                     try JSONSchemaValidator(main: main, files: files)
                 }
+                warnings = validator.warnings.prefix(Self.maxProblems).flatMap { failure($0).problems }
+                for index in warnings.indices { warnings[index].severity = .warning }
                 return SchemaDefinition(schema: .json(validator), content: content)
             } catch { throw failure(error) }
         }
