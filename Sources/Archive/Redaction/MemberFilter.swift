@@ -17,14 +17,18 @@ struct MemberFilter {
     private var offset = 0
     private var hasRemoved = false
 
-    /// - Parameter scratch: its end is used and given back.
+    /// - Parameters:
+    ///   - parents: the names of the members around the JSON, with which a path may begin.
+    ///   - scratch: its end is used and given back.
     /// - Returns: nil if nothing is to be removed.
-    static func filtered(_ json: Bytes, _ paths: MemberPaths, scratch: OutputBuffer, arena: Arena)
-        throws(EvaluationError) -> Value?
-    {
-        let keys = try arena.allocate(Bytes.self, count: (JSON.maximumDepth + 1) * (maxNesting + 1))
+    static func filtered(
+        _ json: Bytes, _ paths: MemberPaths, below parents: UnsafeBufferPointer<Bytes> = .init(start: nil, count: 0),
+        scratch: OutputBuffer, arena: Arena
+    ) throws(EvaluationError) -> Value? {
+        let keys = try arena.allocate(Bytes.self, count: parents.count + (JSON.maximumDepth + 1) * (maxNesting + 1))
+        _ = keys.initialize(fromContentsOf: parents)
         var filter = MemberFilter(paths: paths, json: json, nesting: 0, output: scratch, arena: arena, keys: keys)
-        return try filter.run(depth: 0)
+        return try filter.run(depth: parents.count)
     }
 
     static func isJSON(_ text: Bytes) -> Bool {

@@ -1,21 +1,38 @@
 import Buffers
-import RuleEngine
+package import RuleEngine
 
 /// Removes named payload members and user properties from a row. Names match in any letter case. It runs on a shard, and
 /// allocates only in the arena.
 package struct Redaction: Sendable {
     private let paths: MemberPaths
     private let properties: [MemberName]
+    private let members: [String]
+    /// Nil if no topic has a binary format, or no member is named.
+    private let payloads: PayloadCatalog?
 
     /// Nil if nothing is named.
     /// - Parameter members: such as `password` or `card.number`.
-    package init?(members: [String], userProperties: [String]) {
+    package init?(members: [String], userProperties: [String], payloads: PayloadCatalog = .empty) {
         guard !members.isEmpty || !userProperties.isEmpty else { return nil }
         paths = MemberPaths(members)
         properties = userProperties.map(MemberName.init)
+        self.members = members
+        self.payloads = !members.isEmpty && payloads.hasBinaryFormats ? payloads : nil
     }
 
     // MARK: Payloads
+
+    /// Nil if no payload needs it.
+    func typed(row: Value, scratch: OutputBuffer, arena: Arena) -> TypedRedaction? {
+        payloads.map { TypedRedaction(row: row, paths, $0, scratch: scratch, arena: arena) }
+    }
+
+    /// The names of the payload members, as an array.
+    func memberNames(in arena: Arena) throws(EvaluationError) -> Value {
+        let names = try arena.allocate(Value.self, count: members.count)
+        for index in members.indices { names[index] = try arena.string(members[index]) }
+        return .array(UnsafeBufferPointer(names))
+    }
 
     /// - Parameter scratch: its end is used and given back.
     /// - Returns: nil if the payload has none of the members. A payload that names one and is not JSON becomes empty.

@@ -47,6 +47,29 @@ package struct ArchiveRow {
         guard scanner.isValid, scanner.offset == line.count else { return nil }
     }
 
+    /// The line that a query's match was rendered from; nil for a selection or a trace record.
+    /// - Parameter buffer: holds the line from then on.
+    package init?(match json: Bytes, in buffer: OutputBuffer) {
+        guard let comma = json.lastIndex(of: UInt8(ascii: ",")), json[comma...].starts(with: #","node":"#.utf8) else {
+            return nil
+        }
+        buffer.removeAll()
+        buffer.append(Bytes(rebasing: json[..<comma]))
+        buffer.append(UInt8(ascii: "}"))
+        self.init(buffer.bytes)
+    }
+
+    package var isRedacted: Bool {
+        let ending: StaticString = #"\"redacted\":true}"#
+        return Bytes(rebasing: detail.suffix(ending.utf8CodeUnitCount)).equals(ending)
+    }
+
+    /// Nil if its Base64 is damaged.
+    package var originalPayload: [UInt8]? {
+        if payloadEncoding.equals("base64") { return ByteEncodings.decodeBase64(payload) }
+        return OutputBuffer.encode { JSONEscapes.appendUnescaped(payload, to: $0) }
+    }
+
     /// The detail of any other row may have content: a message's properties, or a rule's own columns.
     var isAboutClient: Bool { event.begins(with: "client.") || event.begins(with: "session.") }
 
@@ -97,25 +120,5 @@ package struct ArchiveRow {
             try body(Bytes(start: start, count: feed - start))
             start = feed + 1
         }
-    }
-}
-
-extension Bytes {
-    /// - Parameter literal: of two or more characters.
-    @inline(__always)
-    func equals(_ literal: StaticString) -> Bool {
-        // With a constant size, the compiler needs no call.
-        count == literal.utf8CodeUnitCount
-            && memcmp(baseAddress.unsafelyUnwrapped, literal.utf8Start, literal.utf8CodeUnitCount) == 0
-    }
-
-    /// - Parameter literal: of two or more characters.
-    @inline(__always)
-    func begins(with literal: StaticString) -> Bool {
-        Bytes(rebasing: prefix(literal.utf8CodeUnitCount)).equals(literal)
-    }
-
-    func equals(_ other: [UInt8]) -> Bool {
-        count == other.count && other.withUnsafeBytes { compareBytes(self, $0) == 0 }
     }
 }

@@ -10,6 +10,8 @@ package struct ArchiveRowWriter {
         Value.undefined, Value.undefined, Value.undefined, Value.undefined
     )
     private var isRedacted = false
+    /// For a typed payload that was encoded again: the redacted names, which ``StoredFormats`` reads.
+    private var redactedMembers = Value.undefined
 
     /// - Parameter row: what `SELECT *` gives.
     /// - Returns: whether it has appended a ``PackedRow``, and not the line.
@@ -20,12 +22,20 @@ package struct ArchiveRowWriter {
         var writer = ArchiveRowWriter()
         // The members without a column are collected at the output's end, and then become one text.
         let mark = output.count
+        let typed = redaction?.typed(row: row, scratch: output, arena: arena)
         for member in row.members where !writer.take(member) {
+            if typed?.isExposed(in: member.value) == true {
+                writer.isRedacted = true
+                continue
+            }
             try appendDetail(member.key, writer.redacted(member, redaction, scratch: output, arena), to: output, mark)
         }
-        if redaction != nil, writer.hasContent { try writer.redactContent(redaction, scratch: output, arena) }
+        if let redaction, writer.hasContent { try writer.redactContent(redaction, typed, scratch: output, arena) }
         try writer.appendDetails(to: output, mark, arena)
-        if writer.isRedacted { try appendDetail(Value.string("redacted").bytes, .true, to: output, mark) }
+        if writer.isRedacted {
+            try appendDetail(Value.string("redacted_members").bytes, writer.redactedMembers, to: output, mark)
+            try appendDetail(Value.string("redacted").bytes, .true, to: output, mark)
+        }
         if output.count > mark { output.append(UInt8(ascii: "}")) }
         let detail =
             output.count > mark ? try arena.string(copying: Bytes(rebasing: output.bytes[mark...])) : .undefined
@@ -87,18 +97,25 @@ package struct ArchiveRowWriter {
         return rest
     }
 
-    private mutating func redactContent(_ redaction: Redaction?, scratch: OutputBuffer, _ arena: Arena)
-        throws(EvaluationError)
-    {
+    private mutating func redactContent(
+        _ redaction: Redaction, _ typed: TypedRedaction?, scratch: OutputBuffer, _ arena: Arena
+    ) throws(EvaluationError) {
         properties = try redacted(properties: properties, redaction, scratch: scratch, arena)
         // In a message's row, only a rule sets the reason. An event's may be `bad_username_or_password`.
         if event.bytes.isEmpty || event.bytes.equals("message.publish"),
-            let rest = try redaction?.redacted(payload: reason.bytes, scratch: scratch, arena: arena)
+            let rest = try redaction.redacted(payload: reason.bytes, scratch: scratch, arena: arena)
         {
             reason = rest
             isRedacted = true
         }
-        guard let rest = try redaction?.redacted(payload: payload.bytes, scratch: scratch, arena: arena) else { return }
+        let rest: Value?
+        if let typed, let codec = typed.codec(of: payload.bytes) {
+            rest = typed.redacted(payload.bytes, as: codec)
+            if rest?.bytes.isEmpty == false { redactedMembers = try redaction.memberNames(in: arena) }
+        } else {
+            rest = try redaction.redacted(payload: payload.bytes, scratch: scratch, arena: arena)
+        }
+        guard let rest else { return }
         payload = rest
         isRedacted = true
     }

@@ -1,5 +1,6 @@
 import Dispatcher
 import RowQueue
+import RuleEngine
 import RuleFiles
 import Sinks
 
@@ -12,6 +13,9 @@ struct SinkPlan {
         /// Nil for the console.
         let action: ActionDefinition?
         let definition: Result<SinkDefinition, SinkFailure>
+
+        /// Its renderer then depends on the topics' formats too.
+        var redacts: Bool { (try? definition.get())?.renderer.redacts == true }
     }
 
     private(set) var entries: [Entry] = []
@@ -22,6 +26,8 @@ struct SinkPlan {
         _ loaded: LoadedRules, generation: ActiveRules.Generation, environment: SinkEnvironment,
         reusing earlier: SinkPlan?
     ) {
+        var environment = environment
+        environment.payloads = loaded.definition.payloads
         let known = Dictionary((earlier?.entries ?? []).map { ($0.identity.id, $0) }) { first, _ in first }
         var users: [String: [RuleDefinition]] = [:]
         var conditions: [String: String] = [:]
@@ -37,7 +43,7 @@ struct SinkPlan {
         }
         for action in loaded.definition.actions {
             var entry =
-                known[action.id].flatMap { $0.action?.content == action.content ? $0 : nil }
+                known[action.id].flatMap { $0.action?.content == action.content && !$0.redacts ? $0 : nil }
                 ?? Self.entry(action, environment)
             let rules = users[action.id] ?? []
             entry.identity.name = action.owner == nil ? action.name : action.inlineName
@@ -82,7 +88,11 @@ struct SinkPlan {
         identity.isEnabled = action.isEnabled
         identity.shownURL = action.sinkType.maskedURL(action.configuration) ?? ""
         if case .success(let definition) = definition { definition.describe(in: &identity) }
-        return Entry(identity: identity, key: action.id, action: action, definition: definition)
+        var entry = Entry(identity: identity, key: action.id, action: action, definition: definition)
+        for declaration in environment.payloads.declarations where entry.redacts && declaration.codec != nil {
+            entry.identity.content = stableHash(text: declaration.contentHash, seed: entry.identity.content)
+        }
+        return entry
     }
 
     private static func entry(console name: String, in rule: String) -> Entry {

@@ -24,6 +24,8 @@ package final class PayloadCatalog: @unchecked Sendable {
         }
     }
 
+    package var hasBinaryFormats: Bool { declarations.contains { $0.codec != nil } }
+
     package func declaration(for topic: Bytes) -> PayloadDeclaration? {
         var position = -1
         index.match(topic) { position = $0.pointee }

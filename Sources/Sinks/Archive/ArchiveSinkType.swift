@@ -32,7 +32,7 @@ struct ArchiveSinkType: SinkType {
         static let upload = Field(
             "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3.")
         static let members = Field(
-            "payload", .list(.nonEmptyString), default: [], doc: "Fields of a JSON payload, at any depth.")
+            "payload", .list(.nonEmptyString), default: [], doc: "Fields of a JSON or typed payload, at any depth.")
         static let properties = Field(
             "user_properties", .list(.nonEmptyString), default: [], doc: "MQTT 5 user properties.")
         static let redact = Field(
@@ -99,21 +99,23 @@ struct ArchiveSinkType: SinkType {
         worker.batch.maxMessages = 10_000
         worker.readBufferAndBatch(values, environment)
         if !values[DeliveryFields.batch].isSet(DeliveryFields.Batch.maximumBytes) { worker.batch.maxBytes = 8 << 20 }
-        let renderer = ArchiveRenderer(directory: environment.archives.directory(of: settings.name), redaction(values))
+        let redaction = redaction(values, environment.payloads)
+        let renderer = ArchiveRenderer(directory: environment.archives.directory(of: settings.name), redaction)
         var definition = SinkDefinition(
             name: action.name, type: name, worker: worker, renderer: renderer,
             makeSink: { ArchiveSink(settings, logger: $0.logger) })
         definition.clientCertificateFile = upload?.clientCertificateFile
-        definition.takesPackedRows = redaction(values) == nil
+        definition.takesPackedRows = redaction == nil
         definition.archiveKey = RowTrace.key(ofArchive: settings.name)
         definition.onLoss = { settings.note($0) }
         return definition
     }
 
-    private func redaction(_ values: ConfigValues) -> Redaction? {
+    private func redaction(_ values: ConfigValues, _ payloads: PayloadCatalog) -> Redaction? {
         switch values[Fields.redact] {
-        case .first(let names): Redaction(members: names[Fields.members], userProperties: names[Fields.properties])
-        case .second(let names): Redaction(members: names, userProperties: names)
+        case .first(let names):
+            Redaction(members: names[Fields.members], userProperties: names[Fields.properties], payloads: payloads)
+        case .second(let names): Redaction(members: names, userProperties: names, payloads: payloads)
         case nil: nil
         }
     }

@@ -3,6 +3,7 @@ package import Buffers
 package import ConfigSchema
 package import Dispatcher
 package import RowQueue
+package import RuleEngine
 
 /// An action of a rule file, read by its type's fields.
 package struct SinkConfiguration: Sendable {
@@ -48,6 +49,8 @@ package struct SinkEnvironment: Sendable {
     /// Of a message that the node accepts. A buffer without `max_bytes` holds two such rows at least.
     package var largestRowBytes = 0
     package var setAlarm: AlarmSetter = { _, _ in }
+    /// Of the rule set. A sink whose renderer redacts is made again when they change.
+    package var payloads = PayloadCatalog.empty
     /// The node's ``MQTTSessions``; nil for a probe.
     package var mqttSessions: (any Sendable)?
 

@@ -68,7 +68,7 @@ extension Arena {
 
     /// The codec of a text that is a declared payload; nil for any other.
     @inline(__always)
-    func codec(of text: Bytes) -> (any PayloadCodec)? {
+    package func codec(of text: Bytes) -> (any PayloadCodec)? {
         typedPayload.count >= 0 && isDeclared(text) ? typedPayload.codec : nil
     }
 
