@@ -3,6 +3,8 @@ package import Broker
 import Cluster
 import Logging
 import NodeConfig
+import RuleEngine
+import RuleFiles
 import Synchronization
 
 /// Runs operations on this node, and on the other members. Every call blocks, so none is for a shard or an event loop.
@@ -59,7 +61,9 @@ package final class ControlPlane: Sendable {
         self.outcomes = outcomes
         subscribers = SubscriberCensus(node: node)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
-        let archive = LocalArchive(node: node.name, rules: rules.active, coverage: rules.coverage)
+        let archive = LocalArchive(node: node.name, rules: rules.active, coverage: rules.coverage) {
+            rules.definitions.resources
+        }
         self.archive = archive
         archiveCopier = (node.hasThreads ? cluster : nil).map {
             ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger)
@@ -115,6 +119,14 @@ package final class ControlPlane: Sendable {
         defer { audit.record("tail", filter, by: caller, failure: nil) }
         return try MessageTail(node, filter: filter)
     }
+
+    /// The tables, schemas and formats of the active rules. A caller who may not see payloads gets none of them.
+    func resources(for caller: Caller) -> RuleResources {
+        caller.seesPayloads ? rules.definitions.resources : RuleResources()
+    }
+
+    /// Nil if there is nothing to decode for the caller.
+    package func payloadViewer(for caller: Caller) -> PayloadViewer? { PayloadViewer(resources(for: caller).payloads) }
 
     package var readiness: Readiness { Readiness(node, rules, evacuation, discovery) }
 

@@ -1,4 +1,5 @@
 import Buffers
+import RuleEngine
 import Topics
 
 /// Which rows are wanted. All conditions must hold.
@@ -89,9 +90,9 @@ struct RowMatcher {
     /// A frame with a matching row has all of them.
     private let keys: [UInt64]
 
-    init(_ filter: ArchiveFilter, hidesPayloads: Bool = false) throws(ArchiveError) {
+    init(_ filter: ArchiveFilter, payloads: PayloadCatalog = .empty, hidesPayloads: Bool = false) throws(ArchiveError) {
         text = try filter.text.flatMap { text throws(ArchiveError) in
-            text.isEmpty ? nil : try TextSearch(text, includesPayloads: !hidesPayloads)
+            text.isEmpty ? nil : try TextSearch(text, includesPayloads: !hidesPayloads, payloads: payloads)
         }
         sources = filter.sources.map { sources in
             let filters = sources.filters.map(ArchiveRow.escaped).filter { $0.withUnsafeBytes(TopicSyntax.isFilter) }

@@ -2,8 +2,8 @@ import Buffers
 import Glibc
 import RuleEngine
 
-/// Finds a text in a row's topic, client id or payload, also where a JSON payload has escaped it. It is case-sensitive.
-/// Confined to one thread.
+/// Finds a text in a row's topic, client id or payload, also where a JSON payload has escaped it, and in a typed payload's
+/// decoded JSON. It is case-sensitive. Confined to one thread.
 struct TextSearch {
     static let maxBytes = 1024
 
@@ -15,22 +15,45 @@ struct TextSearch {
     private let plain: [UInt8]
     private let escaped: [UInt8]
     private let includesPayloads: Bool
+    private let formats: StoredFormats?
+    private let arena = Arena()
 
     /// - Parameter text: not empty.
-    init(_ text: String, includesPayloads: Bool) throws(ArchiveError) {
+    init(_ text: String, includesPayloads: Bool, payloads: PayloadCatalog) throws(ArchiveError) {
         guard text.utf8.count <= Self.maxBytes else {
             throw ArchiveError("the search text exceeds \(Self.maxBytes) bytes")
         }
         (plain, escaped, self.includesPayloads) = (Array(text.utf8), ArchiveRow.escaped(text), includesPayloads)
+        formats = StoredFormats(payloads)
     }
 
     func matches(_ row: ArchiveRow) -> Bool {
         if isPart(ofEscaped: row.topic) || isPart(ofEscaped: row.clientID) { return true }
-        guard includesPayloads else { return false }
+        return includesPayloads && (isPart(ofStored: row) || isPart(ofDecoded: row))
+    }
+
+    private func isPart(ofStored row: ArchiveRow) -> Bool {
         guard row.payloadEncoding.equals("base64") else {
             return isPart(ofEscaped: row.payload) || isPart(ofUnescaped: row.payload)
         }
         return ByteEncodings.decodeBase64(row.payload)?.withUnsafeBytes { Self.find(plain, in: $0, from: 0) } != nil
+    }
+
+    /// Field names, enum values and numbers are not text in a binary format. A malformed payload has only its bytes.
+    private func isPart(ofDecoded row: ArchiveRow) -> Bool {
+        guard let formats, let declaration = formats.declaration(of: row), let payload = row.originalPayload else {
+            return false
+        }
+        arena.reset()
+        arena.admit(inputBytes: payload.count)
+        scratch.removeAll()
+        return payload.withUnsafeBytes { bytes in
+            formats.declare(bytes, of: row, as: declaration, in: arena)
+            do throws(EvaluationError) {
+                try arena.appendJSON(try arena.decode(bytes), to: scratch, undefinedAs: .null)
+            } catch { return false }
+            return Self.find(plain, in: scratch.bytes, from: 0) != nil
+        }
     }
 
     /// A match counts only if it does not begin inside an escape sequence, as `n` would in `\n`.

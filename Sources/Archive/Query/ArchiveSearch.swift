@@ -1,3 +1,5 @@
+package import RuleEngine
+
 /// Searches a node's files. Each call is bounded in rows, bytes and time, and keeps nothing but the store's caches.
 package struct ArchiveSearch {
     private let sources: SearchSources
@@ -16,8 +18,8 @@ package struct ArchiveSearch {
     }
 
     /// - Throws: what is wrong with the filter.
-    package static func check(_ filter: ArchiveFilter) throws(ArchiveError) {
-        _ = try (RowMatcher(filter), RowStatement(filter))
+    package static func check(_ filter: ArchiveFilter, resources: RuleResources) throws(ArchiveError) {
+        _ = try (RowMatcher(filter), RowStatement(filter, resources))
     }
 
     /// The first matches after a position, by time. Rows in a file are only nearly sorted, so frames are read by their earliest

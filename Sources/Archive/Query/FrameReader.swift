@@ -12,8 +12,8 @@ final class FrameReader {
 
     init(_ filter: ArchiveFilter, _ sources: SearchSources, hidesPayloads: Bool) throws(ArchiveError) {
         files = FileOpener(sources)
-        matcher = try RowMatcher(filter, hidesPayloads: hidesPayloads)
-        statement = try RowStatement(filter)
+        matcher = try RowMatcher(filter, payloads: sources.resources.payloads, hidesPayloads: hidesPayloads)
+        statement = try RowStatement(filter, sources.resources)
         decompressor = try ZstdDecompressor()
         self.hidesPayloads = hidesPayloads
         files.page.warnings = statement?.warnings ?? []
@@ -131,9 +131,11 @@ final class FrameReader {
         output.removeAll()
         do throws(EvaluationError) { return try statement?.evaluate(row, into: output) ?? true } catch {
             // A condition on the payload does not apply to an event without one.
-            if case .decodeJSON = error, row.payload.isEmpty { return false }
+            let isWithheld = error == RedactedCodec.withheld
+            if error.isMalformedPayload, row.payload.isEmpty, !isWithheld { return false }
             if files.page.statistics.failedRows == 0 {
-                files.page.warnings.append("the SQL failed for some rows, for example with \(error.name)")
+                let example = isWithheld ? "a payload that redaction has withheld" : error.name
+                files.page.warnings.append("the SQL failed for some rows, for example with \(example)")
             }
             files.page.statistics.failedRows += 1
             return false

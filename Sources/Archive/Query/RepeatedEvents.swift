@@ -33,7 +33,7 @@ package struct RepeatedEvents {
         var json = match.json
         let node = match.position.node.hashValue
         let key = json.withUTF8 { json in
-            row(in: Bytes(json)).map { Self.key(of: $0, node: node) }
+            ArchiveRow(match: Bytes(json), in: scratch).map { Self.key(of: $0, node: node) }
         }
         return isRepeat(
             key: key ?? json.hashValue ^ node, time: match.position.time, archive: match.position.archive.hashValue)
@@ -60,16 +60,5 @@ package struct RepeatedEvents {
         hasher.combine(bytes: Bytes(rebasing: row.line[..<identifying]))
         hasher.combine(bytes: row.reason)
         return hasher.finalize()
-    }
-
-    /// The line that a match was rendered from; nil for a selection or a trace record. Valid until the next call.
-    private func row(in json: Bytes) -> ArchiveRow? {
-        guard let comma = json.lastIndex(of: UInt8(ascii: ",")), json[comma...].starts(with: #","node":"#.utf8) else {
-            return nil
-        }
-        scratch.removeAll()
-        scratch.append(Bytes(rebasing: json[..<comma]))
-        scratch.append(UInt8(ascii: "}"))
-        return ArchiveRow(scratch.bytes)
     }
 }

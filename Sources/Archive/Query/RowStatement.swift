@@ -1,8 +1,9 @@
 import Buffers
 import RuleEngine
+import Topics
 
 /// A query's `--where` and `--select`, evaluated by the rule engine. The columns are the archive's and `node`; `payload` has the
-/// original bytes. Confined to one thread.
+/// original bytes, and paths into it follow the topic's declared format. Confined to one thread.
 final class RowStatement {
     private final class Columns: EventColumns {
         private static let names = ArchiveRow.columns.filter { $0 != "payload_encoding" } + ["node"]
@@ -13,6 +14,7 @@ final class RowStatement {
 
         var row: ArchiveRow?
         var node = ""
+        var formats: StoredFormats?
         var present: [Column] { Self.all }
 
         func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
@@ -26,11 +28,12 @@ final class RowStatement {
             }
             switch column {
             case .payload:
-                guard row.payloadEncoding.equals("base64") else { return try text(row.payload) }
-                guard let bytes = ByteEncodings.decodeBase64(row.payload) else {
-                    throw .badArgument(function: "payload", reason: "it is not base64")
+                let payload =
+                    row.payloadEncoding.equals("base64") ? try Self.binary(row, context.arena) : try text(row.payload)
+                if let formats, let declaration = formats.declaration(of: row) {
+                    formats.declare(payload.bytes, of: row, as: declaration, in: context.arena)
                 }
-                return try StoredValue.string(bytes).value(in: context.arena)
+                return payload
             case .timestamp: return .integer(Int(row.timestamp))
             case .id: return try text(row.id)
             case .event: return try text(row.event)
@@ -47,6 +50,13 @@ final class RowStatement {
             default: return .undefined
             }
         }
+
+        private static func binary(_ row: ArchiveRow, _ arena: Arena) throws(EvaluationError) -> Value {
+            guard let bytes = ByteEncodings.decodeBase64(row.payload) else {
+                throw .badArgument(function: "payload", reason: "it is not base64")
+            }
+            return try StoredValue.string(bytes).value(in: arena)
+        }
     }
 
     let hasSelection: Bool
@@ -59,31 +69,59 @@ final class RowStatement {
     private let rows = RowList()
 
     /// Nil for a filter without SQL.
-    init?(_ filter: ArchiveFilter) throws(ArchiveError) {
+    init?(_ filter: ArchiveFilter, _ resources: RuleResources) throws(ArchiveError) {
         guard filter.condition != nil || filter.selection != nil else { return nil }
-        let sql = "SELECT \(filter.selection ?? "qos")\nFROM \"#\"\n" + (filter.condition.map { "WHERE \($0)" } ?? "")
+        let sql = Self.sql(filter, from: "#")
         guard sql.utf8.count <= 64 * 1024 else { throw ArchiveError("the SQL exceeds 64 KiB") }
-        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "query")
-        guard let compiled else {
-            throw ArchiveError(
-                diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
-        }
+        // The columns declare each row's format, because not all rows of a typed topic have its payload as it was sent.
+        var undeclared = CompileOptions(resources: resources)
+        undeclared.resources.payloads = PayloadCatalog(schemas: resources.payloads.schemas)
+        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "query", options: undeclared)
+        guard let compiled else { throw Self.error(diagnostics, in: sql) }
+        let pathWarnings = try Self.checkPaths(filter, resources)
         guard compiled.selectsRows else {
             throw ArchiveError(
                 "a query cannot use windows or analytic functions such as lag; use sluice rules try --from")
         }
         // The engine knows the columns of a message, not those of the archive.
-        warnings = diagnostics.filter { finding in
-            let text = String(
-                decoding: sql.utf8.dropFirst(finding.span.lowerBound).prefix(finding.span.count), as: UTF8.self)
-            return finding.code == .unknownColumn
-                && !ArchiveRow.columns.contains(String(text.prefix { $0 != "." && $0 != "[" }))
-        }.map(\.message)
+        warnings =
+            diagnostics.filter { finding in
+                let text = String(
+                    decoding: sql.utf8.dropFirst(finding.span.lowerBound).prefix(finding.span.count), as: UTF8.self)
+                return finding.code == .unknownColumn
+                    && !ArchiveRow.columns.contains(String(text.prefix { $0 != "." && $0 != "[" }))
+            }.map(\.message) + pathWarnings
         rule = compiled
+        columns.formats = StoredFormats(resources.payloads)
         hasSelection = filter.selection != nil
         templates = TemplateContext(arena: context.arena)
         templates.undefinedAs = .null
         templates.payloadEncoding = .auto
+    }
+
+    private static func sql(_ filter: ArchiveFilter, from topic: String) -> String {
+        "SELECT \(filter.selection ?? "qos")\nFROM \"\(topic)\"\n" + (filter.condition.map { "WHERE \($0)" } ?? "")
+    }
+
+    private static func error(_ diagnostics: [Diagnostic], in sql: String) -> ArchiveError {
+        ArchiveError(diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
+    }
+
+    /// Checks the paths against the schema, if the query's topics lie within a declaration.
+    /// - Returns: the warnings.
+    private static func checkPaths(_ filter: ArchiveFilter, _ resources: RuleResources) throws(ArchiveError) -> [String]
+    {
+        let topic = filter.topic ?? "#"
+        let declared = resources.payloads.declarations.flatMap(\.topics)
+        guard !topic.contains(where: "\"\\".contains),
+            declared.contains(where: { FilterRelation.isSubset(topic, of: $0) })
+        else { return [] }
+        let sql = sql(filter, from: topic)
+        let found = CompiledRule.compile(sql: sql, id: "query", options: CompileOptions(resources: resources))
+            .diagnostics
+        let unknown = found.filter { $0.code == .unknownField }
+        guard unknown.isEmpty else { throw error(unknown, in: sql) }
+        return found.filter { $0.code == .unlistedField }.map { $0.message + ($0.hint.map { "; \($0)" } ?? "") }
     }
 
     func setNode(_ node: String) { columns.node = node }

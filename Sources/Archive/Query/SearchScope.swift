@@ -1,3 +1,5 @@
+package import RuleEngine
+
 /// The files that one node searches for one query.
 package struct SearchScope: Sendable, Codable {
     /// On its disk.
@@ -19,7 +21,7 @@ package struct SearchScope: Sendable, Codable {
     }
 }
 
-/// Where a node finds the files of a search.
+/// Where a node finds the files of a search, and the formats of their payloads.
 package struct SearchSources {
     package typealias Connector = (UploadTarget) throws(ArchiveError) -> any ObjectStorage
 
@@ -28,15 +30,18 @@ package struct SearchSources {
     let scope: SearchScope?
     /// By archive.
     let targets: [String: UploadTarget]
+    let resources: RuleResources
     let connect: Connector
 
     package init(
         _ store: ArchiveStore, scope: SearchScope? = nil, targets: [String: UploadTarget] = [:],
+        resources: RuleResources = RuleResources(),
         connect: @escaping Connector = { target throws(ArchiveError) in try S3Client(target.forReading) }
     ) {
         self.store = store
         self.scope = scope
         self.targets = targets
+        self.resources = resources
         self.connect = connect
     }
 }

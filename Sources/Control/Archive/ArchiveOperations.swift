@@ -1,4 +1,5 @@
 package import Archive
+package import RuleEngine
 import Sinks
 
 package enum ArchiveOperations {
@@ -16,9 +17,10 @@ package enum ArchiveOperations {
         var scopes: [String: SearchScope]?
 
         /// For a folder without a node.
-        package func run(in store: ArchiveStore) throws -> ArchivePages {
+        package func run(in store: ArchiveStore, resources: RuleResources) throws -> ArchivePages {
             try ArchiveOperations.check(filter.archive, in: store)
-            return try ArchivePages(run(SearchSources(store), hidesPayloads: false), in: store, filter)
+            let sources = SearchSources(store, resources: resources)
+            return try ArchivePages(run(sources, hidesPayloads: false), in: store, filter)
         }
 
         fileprivate func run(_ sources: SearchSources, hidesPayloads: Bool) throws -> ArchivePage {
@@ -57,7 +59,9 @@ package enum ArchiveOperations {
     /// A caller who may not see payloads gets rows without them, and may not use SQL.
     package static let query = ControlOperation<ArchiveQuery, ArchiveResult>.query("archive.query") {
         plane, caller, query in
-        try query.answer(now: plane.node.runtime.read().wall, ClusterSearch(plane: plane, caller: caller).page)
+        try query.answer(
+            now: plane.node.runtime.read().wall, resources: plane.resources(for: caller),
+            ClusterSearch(plane: plane, caller: caller).page)
     }.unredacted
 
     package static let packedQuery = ControlOperation<ArchiveQuery, PackedResult>.query("archive.query-packed") {

@@ -4,6 +4,7 @@ import Buffers
 import Dispatch
 import Dispatcher
 import Glibc
+import RuleEngine
 import Sinks
 import Synchronization
 
@@ -20,11 +21,14 @@ final class LocalArchive: Sendable {
     private let node: String
     private let rules: ActiveRules
     private let coverage: CoverageKeeper
+    private let resources: @Sendable () -> RuleResources
     private let listings = ObjectListings()
     private let workers = WorkerPool("archive-query", threads: 2, queued: 16)
     private let isStopped = Atomic(false)
 
-    init(node: String, rules: ActiveRules, coverage: CoverageKeeper) {
+    init(node: String, rules: ActiveRules, coverage: CoverageKeeper, resources: @escaping @Sendable () -> RuleResources)
+    {
+        self.resources = resources
         self.coverage = coverage
         self.node = node
         self.rules = rules
@@ -129,7 +133,7 @@ final class LocalArchive: Sendable {
         try workers.submit { [self] in
             // On Linux this concerns only the calling thread.
             setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
-            let sources = SearchSources(store, scope: scope, targets: targets, connect: connect)
+            let sources = SearchSources(store, scope: scope, targets: targets, resources: resources(), connect: connect)
             let result = Result { try body(sources) }.mapError(ControlError.init)
             outcome.value.withLock { $0 = result }
             done.signal()

@@ -3,6 +3,8 @@ import Buffers
 import ConfigSchema
 import FoundationEssentials
 import MQTTCodec
+import RuleEngine
+import RuleFiles
 import Topics
 
 package enum TextEncoding: String, ControlMessage, CaseIterable { case plain, base64 }
@@ -17,6 +19,8 @@ package struct PublishRequest: ControlMessage {
     package var qos: Int?
     package var retain: Bool?
     package var properties: Properties?
+    /// Whether the payload is JSON that is to be encoded, if the topic has a binary format.
+    package var encode: Bool?
 
     package init(
         topic: String, payload: String, payloadEncoding: TextEncoding? = nil, qos: Int? = nil, retain: Bool? = nil,
@@ -60,6 +64,8 @@ package struct RetainedRecord: ControlMessage {
     package var fromClientid: String?
     /// In base64; only where one message is asked for.
     package var payload: String?
+    /// With the payload of a typed topic.
+    package var payloadDecoded: DecodedPayload?
 }
 
 /// Publishing, and the messages and routes that a node holds.
@@ -140,8 +146,9 @@ package enum MessageOperations {
             throw ControlError(.tooLarge, "one request can have at most \(maxBulk) messages")
         }
         let injector = MessageInjector(plane.node)
+        let payloads = plane.rules.definitions.payloads
         let drafts = try requests.enumerated().map { index, request in
-            do throws(ControlError) { return try draft(request, injector) } catch {
+            do throws(ControlError) { return try draft(request, injector, payloads) } catch {
                 throw ControlError(.rejected, (requests.count > 1 ? "message \(index): " : "") + error.message)
             }
         }
@@ -160,11 +167,11 @@ package enum MessageOperations {
         }
     }
 
-    private static func draft(_ request: PublishRequest, _ injector: MessageInjector) throws(ControlError)
-        -> MessageInjector.Draft
+    private static func draft(_ request: PublishRequest, _ injector: MessageInjector, _ payloads: PayloadCatalog)
+        throws(ControlError) -> MessageInjector.Draft
     {
         guard
-            let payload = request.payloadEncoding ?? request.encoding == .base64
+            var payload = request.payloadEncoding ?? request.encoding == .base64
                 // Encoders wrap their lines.
                 ? Data(base64Encoded: Data(request.payload.utf8.filter { $0 > UInt8(ascii: " ") })).map(Array.init)
                 : Array(request.payload.utf8)
@@ -172,6 +179,7 @@ package enum MessageOperations {
         guard (0...2).contains(request.qos ?? 0), request.properties?.payloadFormatIndicator ?? 0 <= 1 else {
             throw ControlError(.rejected, "qos must be 0, 1 or 2, and payload_format_indicator must be 0 or 1")
         }
+        if request.encode == true { payload = try PayloadEncoder.encoded(payload, topic: request.topic, in: payloads) }
         var draft = MessageInjector.Draft(topic: request.topic, payload: payload)
         draft.qos = UInt8(request.qos ?? 0)
         draft.isRetained = request.retain ?? false
@@ -219,12 +227,13 @@ package enum MessageOperations {
     }.unredacted
 
     package static let showRetained = ControlOperation<Target, RetainedRecord>.query("retainer.show", .administer) {
-        plane, _, topic in
+        plane, caller, topic in
         guard withBytes(topic.id, TopicSyntax.isName),
             let message = plane.node.retainedMessages(matching: topic.id, withPayloads: true).first
         else { throw notFound }
         var record = record(message)
         record.payload = Data(message.payload).base64EncodedString()
+        record.payloadDecoded = plane.payloadViewer(for: caller)?.decoded(message.payload, topic: message.topic)
         return record
     }
 

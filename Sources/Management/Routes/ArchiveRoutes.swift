@@ -52,7 +52,7 @@ enum ArchiveRoutes {
     static let all: [Route] = [
         .raw(.post, "/archive/query", "Search the archives of all nodes, oldest or newest row first", .read) {
             request in
-            try request.rejectMembers(except: filters + ["distinct", "summary"])
+            try request.rejectMembers(except: filters + ["distinct", "summary", "decode"])
             return try rows(request.decode(ArchiveQuery.self), request)
         }.with(\.bodyType, ArchiveQuery.self).with(\.replyType, Rows.self),
         .raw(

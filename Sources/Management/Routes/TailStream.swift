@@ -15,6 +15,8 @@ final class TailStream: Sendable {
         var timestamp: Int64
         var payload: String
         var payloadEncoding: TextEncoding
+        /// Of a typed topic.
+        var payloadDecoded: DecodedPayload?
     }
 
     private static let maxStreams = 16
@@ -33,11 +35,14 @@ final class TailStream: Sendable {
 
     private let tail: MessageTail
     private let checkCaller: @Sendable () throws -> Void
+    /// For each batch, since the rules may change meanwhile.
+    private let makeViewer: @Sendable () -> PayloadViewer?
     private let lastHeartbeat = Mutex<ContinuousClock.Instant?>(nil)
 
     private init(_ request: APIRequest, filter: String) throws {
         let (head, plane, isLocal) = (request.head, request.plane, request.caller.kind == .local)
         checkCaller = { if !isLocal { try Permission.administer.check(Credential(head, plane.authenticator).caller) } }
+        makeViewer = { [caller = request.caller] in plane.payloadViewer(for: caller) }
         tail = try Self.openStreams.withLock { count in
             guard count < Self.maxStreams else {
                 throw ControlError(.busy, "a node can have at most \(Self.maxStreams) open streams")
@@ -60,6 +65,7 @@ final class TailStream: Sendable {
             last = .now
             return Array(":\n\n".utf8)
         }
+        let viewer = messages.isEmpty ? nil : makeViewer()
         for message in messages {
             let text = String(validating: message.payload, as: UTF8.self)
             let event = Event(
@@ -67,7 +73,8 @@ final class TailStream: Sendable {
                 retain: message.isRetained,
                 timestamp: message.receivedAt,
                 payload: text ?? Data(message.payload).base64EncodedString(),
-                payloadEncoding: text == nil ? .base64 : .plain)
+                payloadEncoding: text == nil ? .base64 : .plain,
+                payloadDecoded: viewer?.decoded(message.payload, topic: message.topic))
             bytes += "data: ".utf8
             bytes += try ControlJSON.encode(event)
             bytes += "\n\n".utf8

@@ -25,18 +25,25 @@ struct ArchiveCommands: ParsableCommand {
         @Flag(help: "Begin with the newest row.") var newestFirst = false
         @Flag(help: "List an event once although several archives record it.") var distinct = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
+        @Flag(help: "Add payload_decoded to the JSON rows of typed topics. A table always shows them decoded.")
+        var decode = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
         @Flag(help: "Exit with 1 if the archives have not recorded all that is asked for.") var requireCoverage = false
         @OptionGroup var source: ArchiveSource
+        @OptionGroup var rules: ArchiveRules
 
         func run() throws {
-            try source.run { search in
+            try source.run(rules: rules) { search in
                 guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit must be at least 1") }
                 var query = try filter.query(cursor: cursor)
                 (query.events, query.select, query.follow) = (event.isEmpty ? nil : event, select, follow)
                 query.distinct = distinct ? true : nil
                 query.order = newestFirst ? .newest : nil
                 let format = format ?? .standard(json: source.target.json)
+                guard !decode || format != .csv else {
+                    throw ControlError(.invalid, "CSV has no decoded payloads\nNext: name the fields with --select")
+                }
+                query.decode = decode || format == .table && select == nil ? true : nil
                 var printer = RowPrinter(
                     format, columns: select == nil ? format.rowColumns : nil, zone: try filter.time.tableZone())
                 try ArchivePager(
@@ -62,6 +69,7 @@ struct ArchiveCommands: ParsableCommand {
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
         @Flag(help: "Exit with 1 if the archives have not recorded all that is asked for.") var requireCoverage = false
         @OptionGroup var source: ArchiveSource
+        @OptionGroup var rules: ArchiveRules
 
         func run() throws {
             try source.reportingErrors {
@@ -69,7 +77,7 @@ struct ArchiveCommands: ParsableCommand {
                 query.events = event.isEmpty ? nil : event
                 var request = ArchiveStatsRequest(query: query, by: by, every: every)
                 if every != nil { request.follow(try filter.time.zone()) }
-                let result = try source.stats(request)
+                let result = try source.stats(request, rules: rules)
                 var report = SearchReport(zone: try filter.time.zone(), isJSON: source.target.json)
                 report.add(
                     missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings,

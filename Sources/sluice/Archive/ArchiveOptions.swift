@@ -6,6 +6,7 @@ import Control
 import FoundationEssentials
 import Glibc
 import Management
+import RuleEngine
 
 /// `--timezone`, which applies to the times that are typed and to those that are shown.
 struct TimeZoneOption: ParsableArguments {
@@ -90,18 +91,28 @@ struct ArchiveSource: ParsableArguments {
     }
 
     /// - Parameter body: gets the function that runs one page.
-    func run(_ body: (@escaping (ArchiveQuery) throws -> ArchiveResult) throws -> Void) throws {
+    func run(rules: ArchiveRules? = nil, _ body: (@escaping (ArchiveQuery) throws -> ArchiveResult) throws -> Void)
+        throws
+    {
         try reportingErrors {
+            let resources = try rules?.resources(hasFolder: dir != nil) ?? RuleResources()
             guard let store = try folder() else {
                 return try body(NodeSearch(try target.client()).page)
             }
-            try body { query in try query.answer(now: WallClock.microseconds / 1000) { try $0.run(in: store) } }
+            try body { query in
+                try query.answer(now: WallClock.microseconds / 1000, resources: resources) {
+                    try $0.run(in: store, resources: resources)
+                }
+            }
         }
     }
 
-    func stats(_ request: ArchiveStatsRequest) throws -> ArchiveStats {
+    func stats(_ request: ArchiveStatsRequest, rules: ArchiveRules) throws -> ArchiveStats {
+        let resources = try rules.resources(hasFolder: dir != nil)
         guard let store = try folder() else { return try target.client().run(ArchiveStatsOperations.stats, request) }
-        return try request.run(now: WallClock.microseconds / 1000) { count, _ in try count.run(in: store) }
+        return try request.run(now: WallClock.microseconds / 1000, resources: resources) { count, _ in
+            try count.run(in: store, resources: resources)
+        }
     }
 
     func files(_ request: ArchiveFiles.Request) throws -> ArchiveFiles.List {

@@ -43,12 +43,22 @@ struct RowPrinter {
             switch format {
             case .jsonl: Console.write(rows.lines { $0 })
             case .csv: Console.write(try csv.lines(rows))
-            case .table: Console.write(table(rows.map { JSONValue(Array($0.utf8)) ?? [:] }))
+            case .table: Console.write(table(rows.map { Self.decoded(JSONValue(Array($0.utf8)) ?? [:]) }))
             }
         guard isWritten else {
             Problems.print(line: "the rows cannot be written: \(String(cString: strerror(errno)))")
             exit(1)
         }
+    }
+
+    /// A typed payload takes the place of its bytes.
+    private static func decoded(_ row: JSONValue) -> JSONValue {
+        guard let decoded = row["payload_decoded"], let format = decoded["format"]?.string else { return row }
+        var row = row
+        let mark = decoded["redacted"] == true ? "(redacted) " : ""
+        row["payload"] = .string(
+            decoded["json"]?.string.map { mark + $0 } ?? "(\(format): \(decoded["error"]?.string ?? ""))")
+        return row
     }
 
     private mutating func table(_ rows: [JSONValue]) -> String {

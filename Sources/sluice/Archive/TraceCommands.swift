@@ -29,12 +29,22 @@ struct TraceCommands: ParsableCommand {
             let notes =
                 trace.notes
                 + ArchiveGap.sentences(missing: trace.missingNodes, gaps: trace.gaps, time: zone.text).map { $0 + "." }
-            let title = "Message \(trace.id)" + (trace.topic.map { " on \($0.escaped)" } ?? "") + "\n"
+            let title =
+                "Message \(trace.id)" + (trace.topic.map { " on \($0.escaped)" } ?? "") + "\n"
+                + (trace.payloadDecoded.map(Self.line) ?? "")
             try node.print(
                 trace,
                 text: title + Text.table([["Time", "Node", "Stage", "Subject", "Outcome"]] + rows)
                     + notes.lines { "Note: \(ShortForm.naming($0).escaped)" })
             guard trace.missingNodes.isEmpty else { throw ExitCode(1) }
+        }
+
+        private static func line(_ payload: DecodedPayload) -> String {
+            let facts = [payload.message ?? payload.format, payload.redacted == true ? "redacted" : nil]
+            let content =
+                payload.json.map { $0 + (payload.truncated == true ? "…" : "") }
+                ?? "not decoded: \(payload.error ?? "")"
+            return "Payload (\(facts.compactMap(\.self).joined(separator: ", "))): \(content)".escaped + "\n"
         }
     }
 

@@ -10,11 +10,13 @@ struct PublishCommand: NodeCommand {
     @Argument(help: "The payload; - reads it from standard input.") var payload: String
     @Option(help: "0, 1 or 2.") var qos = 0
     @Flag(help: "Retain the message.") var retain = false
+    @Flag(help: "Take the payload as JSON, and encode it in the topic's declared format.") var encode = false
 
     func run(on node: NodeSession) throws {
         let bytes = payload == "-" ? Data(try Input.file("/dev/stdin", failure: .rejected)) : Data(payload.utf8)
-        let request = PublishRequest(
+        var request = PublishRequest(
             topic: topic, payload: bytes.base64EncodedString(), payloadEncoding: .base64, qos: qos, retain: retain)
+        request.encode = encode ? true : nil
         let result = try node.client.run(MessageOperations.publish, [request]).first
         guard let result, let id = result.id else {
             throw ControlError(.rejected, "the message was not published: \(result?.message ?? "")")

@@ -1,6 +1,6 @@
 package import Archive
 import Buffers
-import RuleEngine
+package import RuleEngine
 
 /// A search of the archive. All conditions must hold.
 package struct ArchiveQuery: ControlMessage {
@@ -30,11 +30,13 @@ package struct ArchiveQuery: ControlMessage {
     package var distinct: Bool?
     /// The same, without content, and with long runs of rows about messages counted. See ``ArchiveSummary``.
     package var summary: Bool?
+    /// Whether the rows of typed topics get the member `payload_decoded`, a ``DecodedPayload``.
+    package var decode: Bool?
 
     package init() {}
 
     /// - Parameter now: milliseconds since 1970, from which a period such as `2h` counts.
-    package func filter(now: Int64) throws(ControlError) -> ArchiveFilter {
+    package func filter(now: Int64, resources: RuleResources) throws(ControlError) -> ArchiveFilter {
         var filter = ArchiveFilter()
         (filter.archive, filter.client, filter.topic, filter.id, filter.condition, filter.selection) = (
             archive, client, topic, id, self.where, select
@@ -51,7 +53,9 @@ package struct ArchiveQuery: ControlMessage {
             }
             return event
         }
-        do { try ArchiveSearch.check(filter) } catch { throw ControlError(.invalid, error.description) }
+        do { try ArchiveSearch.check(filter, resources: resources) } catch {
+            throw ControlError(.invalid, error.description)
+        }
         return filter
     }
 
@@ -63,19 +67,34 @@ package struct ArchiveQuery: ControlMessage {
         return zone
     }
 
-    /// Runs one page of a user's query, with `distinct` and `summary`.
+    /// Runs one page of a user's query, with `distinct`, `summary` and `decode`.
     package func answer(
-        now: Int64, _ search: @escaping (ArchiveOperations.Search) throws -> ArchivePages
+        now: Int64, resources: RuleResources, _ search: @escaping (ArchiveOperations.Search) throws -> ArchivePages
+    ) throws -> ArchiveResult {
+        guard decode != true || select == nil && summary != true else {
+            throw ControlError(.invalid, "decode cannot be combined with select or summary")
+        }
+        var result = try page(now: now, resources, search)
+        if decode == true, let viewer = PayloadViewer(resources.payloads) {
+            result.rows = try result.rows.map(viewer.adding)
+        }
+        return result
+    }
+
+    private func page(
+        now: Int64, _ resources: RuleResources, _ search: @escaping (ArchiveOperations.Search) throws -> ArchivePages
     ) throws -> ArchiveResult {
         guard distinct == true || summary == true else {
-            return try run(now: now) { try search($0).warningOfRepeats(in: $0) }
+            return try run(now: now, resources: resources) { try search($0).warningOfRepeats(in: $0) }
         }
         guard select == nil, follow != true else {
             throw ControlError(.invalid, "distinct and summary cannot be combined with select or follow")
         }
-        guard summary == true else { return try run(now: now) { try DistinctSearch(search: search).page($0) } }
+        guard summary == true else {
+            return try run(now: now, resources: resources) { try DistinctSearch(search: search).page($0) }
+        }
         var omitted = 0
-        var result = try run(now: now) { request in
+        var result = try run(now: now, resources: resources) { request in
             guard request.order != .newest else { throw ControlError(.invalid, "a summary lists the oldest row first") }
             let page = try SummarySearch(search: search).page(request)
             omitted = page.omittedRows
@@ -86,11 +105,14 @@ package struct ArchiveQuery: ControlMessage {
     }
 
     /// Runs one page.
-    package func run(now: Int64, _ search: (ArchiveOperations.Search) throws -> ArchivePages) throws -> ArchiveResult {
+    package func run(
+        now: Int64, resources: RuleResources = RuleResources(),
+        _ search: (ArchiveOperations.Search) throws -> ArchivePages
+    ) throws -> ArchiveResult {
         guard (1...Window.maxLimit).contains(limit ?? 1) else {
             throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
         }
-        var request = ArchiveOperations.Search(filter: try filter(now: now), limit: limit ?? 100)
+        var request = ArchiveOperations.Search(filter: try filter(now: now, resources: resources), limit: limit ?? 100)
         if follow == true { request.filter.since = request.filter.since ?? now }
         var position =
             try cursor.map(Cursor.init)

@@ -2,6 +2,7 @@ package import Archive
 import Buffers
 import ConfigSchema
 package import JSONTree
+package import RuleEngine
 
 /// Counts the rows that a query finds, and their payloads' bytes.
 package struct ArchiveStatsRequest: ControlMessage {
@@ -41,7 +42,7 @@ package struct ArchiveStatsRequest: ControlMessage {
 
     /// - Parameter count: returns all groups of the nodes, and their problems.
     package func run(
-        now: Int64,
+        now: Int64, resources: RuleResources,
         _ count: (ArchiveStatsOperations.Count, _ deadline: ContinuousClock.Instant) throws -> (
             [ArchiveTally.Group], ArchivePages
         )
@@ -54,7 +55,7 @@ package struct ArchiveStatsRequest: ControlMessage {
                 "statistics accept only a query's filters, not select, follow, cursor, order, limit, distinct or summary"
             )
         }
-        var filter = try query.filter(now: now)
+        var filter = try query.filter(now: now, resources: resources)
         if by != .event, by != .reason { filter.events = filter.events ?? ["message.publish"] }
         let offset = try query.zone().offset(at: filter.until ?? now)
         let grouping = ArchiveTally.Grouping(
@@ -112,9 +113,12 @@ package enum ArchiveStatsOperations {
         var scopes: [String: SearchScope] = [:]
 
         /// For a folder without a node.
-        package func run(in store: ArchiveStore) throws -> ([ArchiveTally.Group], ArchivePages) {
+        package func run(in store: ArchiveStore, resources: RuleResources) throws -> (
+            [ArchiveTally.Group], ArchivePages
+        ) {
             try ArchiveOperations.check(filter.archive, in: store)
-            let tally = try ArchiveSearch(SearchSources(store), filter, budget: .seconds(86_400)).tally(grouping)
+            let sources = SearchSources(store, resources: resources)
+            let tally = try ArchiveSearch(sources, filter, budget: .seconds(86_400)).tally(grouping)
             let archives =
                 filter.archive == nil ? try store.own.files().map(\.file.name).filter { $0.series == .rows } : []
             let warning = RepeatedEvents.warning(archives: archives.map(\.archive), "counted")
@@ -126,7 +130,8 @@ package enum ArchiveStatsOperations {
 
     package static let stats = ControlOperation<ArchiveStatsRequest, ArchiveStats>.query("archive.stats") {
         plane, caller, request in
-        try request.run(now: plane.node.runtime.read().wall) { count, deadline in
+        try request.run(now: plane.node.runtime.read().wall, resources: plane.resources(for: caller)) {
+            count, deadline in
             try ArchiveOperations.checkAccess(to: count.filter, caller)
             let (groups, found) = try ClusterSearch(plane: plane, caller: caller).run(
                 .init(filter: count.filter, settles: true)

@@ -1,4 +1,5 @@
 import Archive
+import RuleFiles
 
 /// All that a replay needs to continue. It is stored as JSON, so members can only be added. [ADR-0053]
 struct ReplayProgress: ControlMessage {
@@ -36,7 +37,7 @@ struct ReplayProgress: ControlMessage {
         }
         try Self.checkPace(of: request)
         let now = plane.node.runtime.read().wall
-        filter = try request.query.filter(now: now)
+        filter = try request.query.filter(now: now, resources: plane.rules.definitions.resources)
         let cursor = try request.query.cursor.map { text throws(ControlError) in try ArchiveQuery.Cursor(text) }
         guard request.query.order != .newest, cursor?.order != .newest else {
             throw ControlError(.invalid, "a replay sends the oldest message first")

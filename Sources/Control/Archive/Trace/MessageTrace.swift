@@ -52,6 +52,8 @@ package struct MessageTrace: ControlMessage {
 
     package var id: String
     package var topic: String?
+    /// Of a typed topic, for a caller who may see payloads.
+    package var payloadDecoded: DecodedPayload?
     package var steps: [Step] = []
     /// What was not recorded, and how to record it.
     package var notes: [String] = []

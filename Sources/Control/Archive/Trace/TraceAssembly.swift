@@ -23,7 +23,9 @@ struct TraceAssembly {
     static func trace(of id: String, _ plane: ControlPlane, _ caller: Caller) throws -> MessageTrace {
         var assembly = try TraceAssembly(id, plane, caller)
         try assembly.assemble()
-        return assembly.trace
+        var trace = assembly.trace
+        trace.payloadDecoded = assembly.rows.contentJSON.flatMap { plane.payloadViewer(for: caller)?.decoded(row: $0) }
+        return trace
     }
 
     /// Reads the archive, and then asks the nodes.

@@ -11,6 +11,8 @@ enum TraceSearch {
         var messages: [ArchivedMessage] = []
         /// The line of its arrival, with the payload for which an old message's rules are evaluated.
         var arrivalJSON: String?
+        /// The line of its arrival; for a message that was refused, the first with its payload.
+        var contentJSON: String?
         /// False if the search has stopped at a limit.
         var isComplete = true
 
@@ -21,7 +23,10 @@ enum TraceSearch {
         let (lines, isComplete) = try archived(.rows, &trace, plane)
         let messages = try lines.map(ArchivedMessage.init(json:))
         let arrival = messages.firstIndex(where: \.isArrival)
-        return Rows(messages: messages, arrivalJSON: arrival.map { lines[$0] }, isComplete: isComplete)
+        let content = arrival ?? messages.firstIndex { !$0.payload.isEmpty || $0.isRedacted }
+        return Rows(
+            messages: messages, arrivalJSON: arrival.map { lines[$0] }, contentJSON: content.map { lines[$0] },
+            isComplete: isComplete)
     }
 
     static func hasRows(of id: String, _ plane: ControlPlane) throws -> Bool {

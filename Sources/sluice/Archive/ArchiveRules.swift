@@ -1,0 +1,29 @@
+import ArgumentParser
+import ConfigSchema
+import Control
+import RuleEngine
+import RuleFiles
+
+/// `--rules`: the declarations for a folder that is read without a node.
+struct ArchiveRules: ParsableArguments {
+    @Option(help: "With --dir: a rule file or folder that declares the topics' formats; may be repeated.")
+    var rules: [String] = []
+
+    func resources(hasFolder: Bool) throws -> RuleResources {
+        guard !rules.isEmpty else { return RuleResources() }
+        guard hasFolder else {
+            throw ControlError(.invalid, "--rules needs --dir; a node uses the declarations of its active rules")
+        }
+        let (sources, unreadable) = RuleFileFinder.sources(rules)
+        let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+        // Nothing is sent, so a rule or an action that cannot run here does not matter.
+        let unused = loaded.broken.filter { !["table:", "schema:", "payload:"].contains(where: $0.key.hasPrefix) }
+        let ignored = Set(unused.values.joined().map(\.headline))
+        let problems = (unreadable + loaded.problems).filter { $0.severity == .error && !ignored.contains($0.headline) }
+        guard problems.isEmpty else {
+            Problems.print(problems)
+            throw ExitCode(2)
+        }
+        return loaded.definition.resources
+    }
+}
