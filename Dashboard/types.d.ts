@@ -343,7 +343,22 @@ interface DeadLetter {
   request: HTTPRequest;
 }
 
-interface ArchiveRow {
+interface DecodedPayload {
+  declaration: string;
+  format: string;
+  message?: string;
+  json?: string;
+  truncated?: boolean;
+  base64?: boolean;
+  redacted?: boolean;
+  error?: string;
+}
+interface WithPayload {
+  payload?: string;
+  payload_encoding?: string;
+  payload_decoded?: DecodedPayload;
+}
+interface ArchiveRow extends WithPayload {
   timestamp: number;
   id: string;
   event: string;
@@ -353,8 +368,6 @@ interface ArchiveRow {
   topic: string;
   qos: number;
   retain: boolean;
-  payload?: string;
-  payload_encoding?: string;
   reason: string;
   detail?: string;
   node: string;
@@ -412,7 +425,7 @@ interface ArchiveStats {
   data: { timestamp: number; messages: number; bytes: number }[];
   meta: ArchivePage["meta"];
 }
-interface LiveMessage {
+interface LiveMessage extends WithPayload {
   id: string;
   topic: string;
   clientid?: string;

@@ -16,12 +16,12 @@ export function publisher(initialTopic) {
     topic,
     fields: [
       field(t("Topic"), topic, t("Subscribers of this topic receive it too.")),
-      field(t("Payload"), payload),
+      field(t("Payload"), payload, t("For a typed topic, write JSON. It is encoded in the declared format.")),
       h("div", { class: "row bottom" }, field("QoS", qos), retain.element),
     ],
     async publish() {
       const message = { topic: topic.value, payload: payload.value, qos: Number(qos.value) };
-      await post("publish", { ...message, retain: retain.control.checked });
+      await post("publish", { ...message, retain: retain.control.checked, encode: true });
       return t("Published.");
     },
   };

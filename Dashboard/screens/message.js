@@ -7,11 +7,11 @@ import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { outcome, reason } from "../core/vocabulary.js";
 import { absences } from "../components/archive.js";
-import { payloadViewer } from "../components/code.js";
 import { coverageNotices, withoutGaps } from "../components/coverage.js";
 import { button } from "../components/form.js";
 import { card, padded, pageHeader, properties } from "../components/layout.js";
 import { clientLink, messageLink, payloadCheckLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
+import { payloadViewer } from "../components/payload.js";
 import { badge, emptyState, liveRegion, loadingState, notice } from "../components/states.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
 import { rowName, stateDetail } from "./messages/state-steps.js";
@@ -207,7 +207,7 @@ function messageView(row) {
         [t("Node"), row.node],
       ]),
       session.isAdministrator
-        ? payloadViewer(row.payload ?? "", row.payload_encoding)
+        ? payloadViewer(row)
         : h("p", { class: "muted" }, t("Only administrators see payloads.")),
     ),
   );
@@ -220,7 +220,7 @@ function messageView(row) {
  */
 async function rejectedRow(id, signal) {
   /** @type {ArchivePage} */
-  const { data } = await post("archive/query", { id, events: ["message.dropped"], limit: 1 }, signal);
+  const { data } = await post("archive/query", { id, events: ["message.dropped"], limit: 1, decode: true }, signal);
   return data.find((row) => row.reason === "validation_failed");
 }
 
@@ -231,7 +231,7 @@ export async function render({ root, id, signal }) {
   const {
     data: [row],
     meta,
-  } = await post("archive/query", { id, events: ["message.publish"], limit: 1 }, signal);
+  } = await post("archive/query", { id, events: ["message.publish"], limit: 1, decode: true }, signal);
   const shown = row ?? (await rejectedRow(id, signal));
   const followUntil = Date.now() + FOLLOW_FOR;
   /** @type {Trace | null | undefined} */

@@ -44,7 +44,7 @@ function results(page) {
   /** @param {string} [cursor] */
   async function search(cursor) {
     const signal = nextRun();
-    const filter = { ...archiveQuery(page.query), cursor };
+    const filter = { ...archiveQuery(page.query), cursor, decode: true };
     const kept = cursor && rows.length < MAX_ROWS ? rows : [];
     let found = { rows: /** @type {ArchiveRow[]} */ ([]), meta: /** @type {ArchivePage["meta"] | null} */ (null) };
     const show = (/** @type {boolean} */ isRunning) => {
@@ -101,7 +101,7 @@ function results(page) {
     await guarded(signal, async () => {
       while (!signal.aborted) {
         /** @type {ArchivePage} */
-        const { data, meta } = await post("archive/query", { ...filter, cursor: tail.cursor }, signal);
+        const { data, meta } = await post("archive/query", { ...filter, cursor: tail.cursor, decode: true }, signal);
         const arrived = [...data, ...unarchived.splice(0)]
           .reverse()
           .sort((one, other) => other.timestamp - one.timestamp);

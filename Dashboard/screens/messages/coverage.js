@@ -5,6 +5,7 @@ import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { href } from "../../core/router.js";
 import { archivedTopics, isArchived } from "../../components/archive.js";
+import { withShortPayload } from "../../components/payload.js";
 import { notice } from "../../components/states.js";
 
 const MAX_PAYLOAD = 200;
@@ -45,14 +46,8 @@ export async function followUnarchived(query, signal, collect) {
   for await (const { messages, skipped } of followMessages(filter, signal)) {
     const rows = messages
       .filter(({ topic, clientid }) => !isArchived(topic) && (client ?? clientid) === clientid)
-      .filter(({ topic, payload }) => payload.includes(text) || topic.includes(text))
-      // A slice would keep the whole payload in memory.
-      .map((message) => ({
-        ...blank,
-        clientid: "",
-        ...message,
-        payload: structuredClone(message.payload.slice(0, MAX_PAYLOAD + 1)),
-      }));
+      .filter((each) => [each.topic, each.payload, each.payload_decoded?.json].some((part) => part?.includes(text)))
+      .map((message) => ({ ...blank, clientid: "", ...withShortPayload(message, MAX_PAYLOAD + 1) }));
     collect(rows, skipped);
   }
 }

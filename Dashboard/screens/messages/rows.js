@@ -2,14 +2,14 @@ import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { eventOf, reason } from "../../core/vocabulary.js";
 import { clientLink, messageLink, timeLabel, topicLink } from "../../components/links.js";
+import { payloadPreview } from "../../components/payload.js";
 import { badge } from "../../components/states.js";
 import { table } from "../../components/table.js";
 
 /** @param {ArchiveRow} row */
-function content({ reason: code, payload = "", payload_encoding: encoding }) {
-  if (code) return h("span", { class: "clip muted" }, reason(code));
-  if (encoding === "base64") return h("span", { class: "muted" }, t("Binary payload"));
-  return h("span", { class: "clip mono muted" }, payload.length > 200 ? `${payload.slice(0, 200)}…` : payload);
+function content(row) {
+  if (row.reason) return h("span", { class: "clip muted" }, reason(row.reason));
+  return h("span", { class: "clip mono muted" }, payloadPreview(row, 200));
 }
 
 /** @param {ArchiveRow[]} rows */

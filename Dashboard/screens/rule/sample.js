@@ -10,6 +10,7 @@ import { openDialog } from "../../components/dialog.js";
 import { button, field, input, onEdit, select, textArea } from "../../components/form.js";
 import { card, padded } from "../../components/layout.js";
 import { timeLabel } from "../../components/links.js";
+import { payloadBytes, payloadPreview } from "../../components/payload.js";
 import { emptyState, notice } from "../../components/states.js";
 import { table } from "../../components/table.js";
 import { sequenceEditor } from "./sequence.js";
@@ -18,11 +19,23 @@ import { eventsOf, firstFilter } from "./statement.js";
 const MESSAGE = "message.publish";
 
 /**
+ * @param {WithPayload} message
+ * @returns {Sample}
+ */
+function payloadColumn(message) {
+  const { payload, payload_encoding: encoding, payload_decoded: decoded } = message;
+  if (encoding === "base64") return { payload_base64: payload };
+  if (!decoded) return { payload };
+  // The bytes of a typed payload may happen to be UTF-8.
+  return { payload_base64: btoa(Array.from(payloadBytes(message), (byte) => String.fromCharCode(byte)).join("")) };
+}
+
+/**
  * @param {LiveMessage | ArchiveRow} message
  * @returns {Sample}
  */
 export function sampleOf(message) {
-  const { topic, qos, payload, payload_encoding: encoding } = message;
+  const { topic, qos } = message;
   const username = "username" in message && message.username;
   return {
     event_type: MESSAGE,
@@ -30,7 +43,7 @@ export function sampleOf(message) {
     qos,
     clientid: message.clientid,
     username: username || undefined,
-    [encoding === "base64" ? "payload_base64" : "payload"]: payload,
+    ...payloadColumn(message),
   };
 }
 
@@ -40,7 +53,7 @@ export function sampleOf(message) {
  */
 export async function archivedSample(id, signal) {
   /** @type {ArchivePage} */
-  const { data } = await post("archive/query", { id, events: [MESSAGE], limit: 1 }, signal);
+  const { data } = await post("archive/query", { id, events: [MESSAGE], limit: 1, decode: true }, signal);
   if (!data.length) throw new Error(t("The message is not in the archive."));
   return sampleOf(data[0]);
 }
@@ -56,7 +69,7 @@ export async function recentSample(sql, signal) {
   /** @type {ArchivePage} */
   const { data } = await post(
     "archive/query",
-    { topic, events: [MESSAGE], since: "1h", order: "newest", limit: 1 },
+    { topic, events: [MESSAGE], since: "1h", order: "newest", limit: 1, decode: true },
     signal,
   );
   return data.length ? sampleOf(data[0]) : null;
@@ -74,6 +87,7 @@ async function pickFromArchive(filter, use) {
     distinct: true,
     order: "newest",
     limit: 30,
+    decode: true,
   });
   const pick = (/** @type {ArchiveRow} */ row) => () => {
     dialog.close();
@@ -85,7 +99,7 @@ async function pickFromArchive(filter, use) {
       ? table(t("Messages"), data, [
           [t("Time"), (row) => timeLabel(row.timestamp)],
           [t("Topic"), (row) => h("span", { class: "clip mono" }, row.topic)],
-          [t("Payload"), (row) => h("span", { class: "clip mono muted" }, row.payload?.slice(0, 200)), "fill wide"],
+          [t("Payload"), (row) => h("span", { class: "clip mono muted" }, payloadPreview(row, 200)), "fill wide"],
           [t("Operations"), (row) => button(t("Use"), pick(row), { class: "plain" }), "actions"],
         ])
       : emptyState("messages", t("No archived message matches"), filter ?? ""),

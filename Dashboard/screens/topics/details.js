@@ -11,6 +11,7 @@ import { highlightedJSON, preformatted } from "../../components/code.js";
 import { button } from "../../components/form.js";
 import { card, padded, properties } from "../../components/layout.js";
 import { clientLink, ruleLink, timeLabel } from "../../components/links.js";
+import { decodingNotes } from "../../components/payload.js";
 import { announce, liveRegion, messageOf, missingNodes, notice } from "../../components/states.js";
 import { sampleOf } from "../rule/sample.js";
 import { confirmDeleteRetained, loadRetained } from "./retained.js";
@@ -18,20 +19,28 @@ import { MAX_PAYLOAD } from "./tree.js";
 
 /** @typedef {import("./tree.js").TopicNode} TopicNode */
 
+/** @typedef {{ isRaw: boolean, redraw: () => unknown }} View whether a typed payload is shown as it was sent */
+
 const MAX_LISTED = 20;
 
 /**
  * @param {string} title
  * @param {LiveMessage & { isTruncated?: boolean }} message
+ * @param {View} view
  * @param {Child} [control]
  */
-function messageView(title, message, control) {
-  const { timestamp, clientid, qos, payload, payload_encoding: encoding, isTruncated } = message;
+function messageView(title, message, view, control) {
+  const { timestamp, clientid, qos, payload, payload_encoding: encoding, payload_decoded: decoded, isTruncated } = message;
   const makeRule = () => {
-    handover.sample = sampleOf(isTruncated ? { ...message, payload: "" } : message);
+    handover.sample = sampleOf(isTruncated ? { ...message, payload: "", payload_decoded: undefined } : message);
     if (isTruncated) announce(t("The payload is too long to be copied. Use the next live message as the input."));
     location.hash = href("new-rule", "", { topic: message.topic });
   };
+  const toggle = () => {
+    view.isRaw = !view.isRaw;
+    view.redraw();
+  };
+  const json = !view.isRaw && decoded?.json;
   const shown = payload.slice(0, MAX_PAYLOAD);
   return h(
     "div",
@@ -46,10 +55,18 @@ function messageView(title, message, control) {
         joined([timeLabel(timestamp), clientid && clientLink(clientid), `QoS ${qos}`], " · "),
       ),
     ),
-    preformatted(encoding === "base64" ? `(base64) ${shown}` : highlightedJSON(shown)),
-    (isTruncated || shown !== payload) &&
+    decoded && decodingNotes(decoded),
+    preformatted(!json && encoding === "base64" ? `(base64) ${shown}` : highlightedJSON(json || shown)),
+    !json &&
+      (isTruncated || shown !== payload) &&
       h("small", { class: "muted" }, t("Only the first {n} characters are shown.", { n: MAX_PAYLOAD })),
-    h("div", { class: "row" }, button(t("Make a rule from this message"), makeRule), control),
+    h(
+      "div",
+      { class: "row" },
+      button(t("Make a rule from this message"), makeRule),
+      control,
+      decoded?.json && button(view.isRaw ? t("Show decoded") : t("Show raw bytes"), toggle, { class: "plain" }),
+    ),
   );
 }
 
@@ -70,6 +87,8 @@ function some(links, { meta }, url) {
  */
 function receivers(node, signal) {
   const { topic } = node;
+  /** @type {View} */
+  const view = { isRaw: false, redraw: () => refresh() };
   /** @returns {Promise<[Listing<Subscription>, Listing<Rule>, LiveMessage | null]>} */
   const load = (/** @type {AbortSignal} */ run) =>
     Promise.all([
@@ -85,7 +104,7 @@ function receivers(node, signal) {
       const clients = [...new Set(subscriptions.data.map(({ clientid }) => clientid))].map(clientLink);
       const remove = button(t("Delete"), () => confirmDeleteRetained(topic, refresh));
       return [
-        retained && messageView(t("Retained message"), retained, remove),
+        retained && messageView(t("Retained message"), retained, view, remove),
         missingNodes(subscriptions.meta.missing_nodes),
         properties([
           [
@@ -115,10 +134,12 @@ function receivers(node, signal) {
  */
 export function topicDetails(node, signal) {
   const live = h("div", { class: "stack" });
+  /** @type {View} */
+  const view = { isRaw: false, redraw: () => draw() };
   const draw = async () =>
     patch(
       live,
-      node.last && messageView(t("Last message"), node.last),
+      node.last && messageView(t("Last message"), node.last, view),
       node.series.size > 0 &&
         h(
           "div",

@@ -10,6 +10,7 @@ import { button, field, form, input } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 import { card, padded } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
+import { payloadPreview } from "../../components/payload.js";
 import { publisher } from "../../components/publish.js";
 import { badge, emptyState, messageOf, notice, toast } from "../../components/states.js";
 import { topicDetails } from "./details.js";
@@ -67,11 +68,7 @@ function treeRow(node, { elapsed, isSelected, select, redraw }) {
       "aria-label": topic || "/",
     }),
     isRetained && badge("neutral", t("Retained")),
-    h(
-      "span",
-      { class: "value clip mono muted" },
-      last?.payload_encoding === "base64" ? t("Binary payload") : last?.payload.slice(0, 120),
-    ),
+    h("span", { class: "value clip mono muted" }, last && payloadPreview(last, 120)),
     h("small", { class: "muted" }, `${number(node.rate(elapsed))}/s`),
   );
 }

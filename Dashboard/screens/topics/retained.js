@@ -3,11 +3,11 @@
 import { get, operate, orNull, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
-import { payloadViewer } from "../../components/code.js";
 import { confirm, openDialog } from "../../components/dialog.js";
 import { button, filterBar, searchInput } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { clientLink, shortened, timeLabel } from "../../components/links.js";
+import { payloadViewer } from "../../components/payload.js";
 import { emptyState } from "../../components/states.js";
 import { pagedTable } from "../../components/table.js";
 
@@ -34,7 +34,7 @@ function decoded(base64) {
 export async function loadRetained(topic, signal) {
   // The browser would log each "not found" as an error.
   if (!(await get("mqtt/retainer/messages", { topic }, signal)).data.length) return null;
-  /** @type {(RetainedMessage & { payload: string }) | null} */
+  /** @type {(RetainedMessage & WithPayload & { payload: string }) | null} */
   const found = await operate("retainer.show", { id: topic }, signal).catch(orNull);
   if (!found) return null;
   const text = decoded(found.payload);
@@ -47,6 +47,7 @@ export async function loadRetained(topic, signal) {
     timestamp: Date.parse(found.publish_at),
     clientid: found.from_clientid,
     ...payload,
+    payload_decoded: found.payload_decoded,
   };
 }
 
@@ -68,7 +69,7 @@ export function confirmDeleteRetained(topic, refresh) {
 async function showPayload(topic) {
   const message = await loadRetained(topic);
   if (!message) throw new Error(t("The message has been deleted."));
-  openDialog(topic, payloadViewer(message.payload, message.payload_encoding));
+  openDialog(topic, payloadViewer(message));
 }
 
 /** @param {Page} page */

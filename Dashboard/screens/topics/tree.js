@@ -1,5 +1,7 @@
 // The topics that the explorer has seen, by their levels. All that it keeps is bounded.
 
+import { withShortPayload } from "../../components/payload.js";
+
 export const MAX_NODES = 10000;
 /** The last level of a deeper topic holds the rest. */
 const MAX_DEPTH = 16;
@@ -17,6 +19,8 @@ const PERIOD = 5000;
 function numbersIn(payload) {
   /** @type {(value: unknown, name: string, depth: number) => [string, number][]} */
   const find = (value, name, depth) => {
+    // A plot would show a 64-bit id rounded.
+    if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) return [];
     if (Number.isFinite(value)) return [[name, Number(value)]];
     const members = value && typeof value === "object" && depth < 2 ? Object.entries(value) : [];
     return members.flatMap(([key, member]) => find(member, `${name}.${key}`, depth + 1));
@@ -71,16 +75,11 @@ export class TopicNode {
   /** @param {LiveMessage} message */
   take(message) {
     const isTruncated = message.payload.length > MAX_PAYLOAD;
-    // A slice would keep the whole payload in memory.
-    this.last = {
-      ...message,
-      isTruncated,
-      payload: isTruncated ? structuredClone(message.payload.slice(0, MAX_PAYLOAD)) : message.payload,
-    };
+    this.last = { ...withShortPayload(message, MAX_PAYLOAD), isTruncated };
     if (message.retain) this.isRetained = message.payload !== "";
-    for (const [name, value] of isTruncated || message.payload_encoding === "base64"
-      ? []
-      : numbersIn(message.payload)) {
+    const { payload, payload_encoding: encoding, payload_decoded: decoded } = message;
+    const json = decoded ? (decoded.json ?? "") : encoding === "base64" ? "" : payload;
+    for (const [name, value] of json.length > MAX_PAYLOAD ? [] : numbersIn(json)) {
       if (!this.series.has(name) && this.series.size < MAX_SERIES) this.series.set(name, []);
       const points = this.series.get(name) ?? [];
       if (points.push([message.timestamp, value]) > MAX_POINTS) points.shift();
