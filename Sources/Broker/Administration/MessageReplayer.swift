@@ -16,6 +16,8 @@ package struct MessageReplayer: Sendable {
         package var clientID = ""
         package var username: String?
         package var peerHost = ""
+        /// The row's `detail`, which has the names of its Sparkplug aliases.
+        package var detail = ""
 
         package init(_ draft: MessageInjector.Draft) { self.draft = draft }
     }
@@ -152,12 +154,15 @@ package struct MessageReplayer: Sendable {
         let everything = Self.statement(for: target)
         return try commit(target) { shard, receipt in
             var used: [String: InstalledRule] = [:]
+            let arena = Arena()
             for original in messages {
                 let message = Self.message(original, on: shard)
                 let key = DeliveryID(
                     high: stableHash(text: original.id, seed: replay), low: stableHash(text: original.id, seed: ~replay)
                 )
-                withExtendedLifetime(message) {
+                defer { withExtendedLifetime((message, arena)) {} }
+                arena.reset()
+                shard.rules.withDefinitions(SparkplugResolution.definitions(inDetail: original.detail, arena)) {
                     if case .sink(let worker) = target, let everything {
                         return shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker, id: key)
                     }

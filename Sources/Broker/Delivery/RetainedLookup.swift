@@ -47,7 +47,7 @@ final class RetainedLookup {
         withBytes(subscription.topicFilter) { filter in
             store.match(filter, now: context.wall) { message in
                 if options.noLocal, Self.isPublished(message, by: session) { return }
-                guard isStillAuthorized(message) else { return }
+                guard !BirthRecord.isRecord(message.view.topic), isStillAuthorized(message) else { return }
                 session.retainedBacklog.append(
                     RetainedDelivery(
                         message: message, qos: context.settings.grantedQoS(message.traits.qos, options.qos),

@@ -3,6 +3,7 @@ import Dispatcher
 import Logging
 import MQTTCodec
 import RowQueue
+import RuleEngine
 import Sinks
 
 /// Takes the sources' messages to a shard, which runs their rules. Any thread. [ADR-0041]
@@ -84,7 +85,7 @@ struct SourceRouter: SourceHost {
             while count < end, bytes < admission.maxStepBytes, !shard.pipeline.hasDeferred {
                 let packet = messages[count]
                 if isTwoWay { stage.echoes.topic = packet.topic }
-                bytes += run(packet, event, set, on: shard) + PublishAdmission.rowOverhead
+                bytes += run(packet, event, set, on: shard, &effects) + PublishAdmission.rowOverhead
                 count += 1
             }
             stage.presence.endResults()
@@ -107,13 +108,24 @@ struct SourceRouter: SourceHost {
     }
 
     /// - Returns: the payload's size.
-    private static func run(_ packet: PublishView, _ event: SourceEvent, _ set: RuleSetRunner, on shard: Shard) -> Int {
+    private static func run(
+        _ packet: PublishView, _ event: SourceEvent, _ set: RuleSetRunner, on shard: Shard,
+        _ effects: inout StorageEffect
+    ) -> Int {
         let message = MessageView(
             topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
             traits: MessageTraits(
                 receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
             id: shard.context.nextMessageID(), publisher: nil)
         event.message = (packet, message.id)
+        event.definitions = .undefined
+        if shard.routes.followsBirths, SparkplugTopic(packet.topic) != nil,
+            case let route = shard.routes.route(for: packet.topic).takeUnretainedValue(), route.needsBirths
+        {
+            let aliases = shard.payloads.resolveAliases(of: message, on: route, source: event.sender)
+            event.definitions = aliases.definitions
+            effects.formUnion(aliases.storage)
+        }
         shard.rules.evaluator.run(
             set, event: event, kind: .message, message: message, clientID: event.sender, topic: packet.topic)
         return packet.payload.count

@@ -13,13 +13,15 @@ final class PayloadStage {
     private let evaluation: EvaluationContext
     private let events: RuleEvents
     private let drops: DropReporter
+    private let births: BirthTracker
     private let recorder: CheckRecorder
     /// The columns that validations read.
     private let event = MessageEvent()
     /// Whether the message that is being checked has a fault.
     private var hasFault = false
 
-    init(routes: RouteResolver, rules: RuleStage, drops: DropReporter, context: ShardContext) {
+    init(routes: RouteResolver, rules: RuleStage, drops: DropReporter, births: BirthTracker, context: ShardContext) {
+        self.births = births
         self.context = context
         self.routes = routes
         self.drops = drops
@@ -48,6 +50,7 @@ final class PayloadStage {
         guard !message.traits.isRetained || !message.payload.isEmpty else { return nil }
         hasFault = false
         for member in checks.members {
+            if member.check.declaration?.covers(message.topic) == false { continue }
             member.counters.checked.add(1)
             guard let fault = fault(of: message, under: member.check) else { continue }
             let action = member.check.onInvalid == .disconnect && !isFromClient ? .reject : member.check.onInvalid
@@ -56,6 +59,7 @@ final class PayloadStage {
             guard action != .pass else { continue }
             context.counters.validationFailed.add(1)
             drops.dropped(message, reason: .validationFailed)
+            if route.needsBirths { births.skip(message, source: Bytes(start: nil, count: 0)) }
             return failure
         }
         if hasFault { context.counters.validationFailed.add(1) } else { context.counters.validationSucceeded.add(1) }
@@ -72,18 +76,27 @@ final class PayloadStage {
         }
     }
 
-    // MARK: Reports
+    // MARK: Sparkplug
 
-    /// Counts and reports a fault of a message that is published nevertheless.
-    func report(_ fault: PayloadFault, of message: MessageView, under declaration: PayloadDeclaration) {
-        let route = routes.route(for: message.topic).takeUnretainedValue()
-        // The rules may have changed since the caller has read its route.
-        guard let member = route.checks?.members.first, member.check.declaration?.name == declaration.name else {
-            return
+    /// Stores a birth, or finds the names of a message's aliases. An unknown alias is reported, and refuses nothing.
+    /// - Parameter source: the name of the source that the message came from.
+    func resolveAliases(of message: MessageView, on route: Route, source: Bytes = Bytes(start: nil, count: 0))
+        -> BirthTracker.Outcome
+    {
+        let declared = route.checks?.declaration?.format == .sparkplug ? route.checks?.members.first : nil
+        guard declared != nil || routes.declaresSparkplug else {
+            births.skip(message, source: source)
+            return BirthTracker.Outcome()
         }
-        let failure = CheckFailure(check: member.check, fault: fault, action: .pass)
-        report(failure, of: message, to: member.counters, on: route)
+        let outcome = births.follow(message, source: source)
+        if let fault = outcome.fault, let declared {
+            let failure = CheckFailure(check: declared.check, fault: fault, action: .pass)
+            report(failure, of: message, to: declared.counters, on: route)
+        }
+        return outcome
     }
+
+    // MARK: Reports
 
     @inline(never)
     private func report(_ failure: CheckFailure, of message: MessageView, to counters: CheckCounters, on route: Route) {

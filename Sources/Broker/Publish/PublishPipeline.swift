@@ -79,11 +79,22 @@ final class PublishPipeline {
     func dispatch(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool {
         context.assertConfined()
         if !message.traits.bypassesHooks {
-            if let runner = route.rules { publication.storage.formUnion(rules.run(runner, message: message)) }
+            if route.needsBirths {
+                publication.storage.formUnion(runRules(onSparkplug: message, route: route))
+            } else if let runner = route.rules {
+                publication.storage.formUnion(rules.run(runner, message: message))
+            }
             // [MQTT-3.3.1-8] [MQTT3-3.3.1-12]
             if message.traits.isRetained { return retainAndDeliver(message, &publication, route: route) }
         }
         return deliver(message, &publication, route: route)
+    }
+
+    @inline(never)
+    private func runRules(onSparkplug message: MessageView, route: Route) -> StorageEffect {
+        let aliases = payloads.resolveAliases(of: message, on: route)
+        guard let runner = route.rules else { return aliases.storage }
+        return aliases.storage.union(rules.withDefinitions(aliases.definitions) { rules.run(runner, message: message) })
     }
 
     /// A subscriber adds its route and then reads the retained store, and this does the reverse. So a subscription that

@@ -26,7 +26,7 @@ final class RetainedPublisher {
 
     @inline(never)
     func retain(_ message: MessageView) -> StorageEffect {
-        guard context.settings.retainerEnabled else { return [] }
+        guard context.settings.retainerEnabled, !BirthRecord.isRecord(message.topic) else { return [] }
         // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT3-3.3.1-10] [MQTT3-3.3.1-11]
         if message.payload.count == 0 { return delete(by: message) }
         guard message.payload.count <= context.settings.retainedPayloadLimit else {
@@ -90,7 +90,8 @@ final class RetainedPublisher {
         if removed == Self.sweepSize { scheduler.resume { self.removeExpired() } }
     }
 
-    private func insert(_ message: Message) -> StorageEffect {
+    /// Regardless of the settings for clients' messages. The store's own limits apply.
+    func insert(_ message: Message) -> StorageEffect {
         defer { withExtendedLifetime(message) {} }
         var effect: StorageEffect = []
         let writer = message.header.publisher?.writer

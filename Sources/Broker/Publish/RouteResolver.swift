@@ -1,4 +1,5 @@
 import Buffers
+import RuleEngine
 
 /// Finds the route of a topic for one shard, from its cache or from the router. Confined to its shard.
 ///
@@ -7,9 +8,13 @@ final class RouteResolver {
     private let shard: Int
     private let router: Router
     private let rules: ShardRules
+    private let retained: RetainedStore
     private var cache = RouteCache()
+    /// Whether any topic has that format.
+    private(set) var declaresSparkplug = false
 
-    init(shard: Int, router: Router, rules: ShardRules) {
+    init(shard: Int, router: Router, rules: ShardRules, retained: RetainedStore) {
+        self.retained = retained
         self.shard = shard
         self.router = router
         self.rules = rules
@@ -21,9 +26,15 @@ final class RouteResolver {
     /// The miss path: asks the router.
     @inline(never)
     func read(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route> {
-        .passUnretained(
-            cache.match(topic, hash: hash, router: router, shard: shard) { rules.runner(for: $0, topic: topic) })
+        let route = cache.match(topic, hash: hash, router: router, shard: shard) { rules.runner(for: $0, topic: topic) }
+        let isDeclared = route.checks?.declaration?.format == .sparkplug
+        route.needsBirths =
+            (isDeclared || followsBirths) && SparkplugTopic(topic).map { isDeclared || $0.isBirth } == true
+        return .passUnretained(route)
     }
+
+    /// Whether a birth matters although its own topic has no declaration: that of its data may have one, or had one.
+    var followsBirths: Bool { declaresSparkplug || retained.birthChanges > 0 }
 
     @inline(__always)
     func route(for topic: Bytes) -> Unmanaged<Route> {
@@ -41,6 +52,9 @@ final class RouteResolver {
     /// Releases outdated routes, and so the sessions that they retain.
     func sweep() { cache.sweep(router: router) }
 
-    /// Not while a message is being published.
-    func removeAll() { cache.removeAll() }
+    /// Removes all routes. Not while a message is being published.
+    func reset(for snapshot: RuleSnapshot) {
+        cache.removeAll()
+        declaresSparkplug = snapshot.checks.contains { $0.declaration?.format == .sparkplug }
+    }
 }

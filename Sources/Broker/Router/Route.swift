@@ -119,6 +119,8 @@ final class Route {
     private(set) var rules: RuleSetRunner?
     /// The topic's declaration and validations; nil without any.
     private(set) var checks: TopicChecks?
+    /// Whether its messages are Sparkplug births, or may have aliases. The resolver sets it after each match.
+    var needsBirths = false
     /// Not an array, whose reference would be counted for each message.
     private var storage = UnsafeMutableBufferPointer<LocalTarget>(start: nil, count: 0)
     private var targetCount = 0

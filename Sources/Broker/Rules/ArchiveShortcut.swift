@@ -25,7 +25,9 @@ final class ArchiveShortcut {
     @inline(__always)
     func row(of event: MessageEvent, at milliseconds: Int64) -> PackedRow? {
         let message = event.message
-        guard message.properties.isEmpty, !message.traits.hasExpiry, message.payload.count <= PackedRow.maxBytes else {
+        guard message.properties.isEmpty, !message.traits.hasExpiry, message.payload.count <= PackedRow.maxBytes,
+            event.definitions.isUndefined
+        else {
             return nil
         }
         var row = PackedRow(timestamp: milliseconds, id: .number(high: message.id.high, low: message.id.low))

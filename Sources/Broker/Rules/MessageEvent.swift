@@ -15,6 +15,8 @@ final class MessageEvent: EventColumns {
     var failure: CheckFailure?
     /// Of the acknowledgement, encoded.
     var acknowledgement = Bytes(start: nil, count: 0)
+    /// Of a published message; see ``RuleStage/withDefinitions(_:_:)``.
+    var definitions = Value.undefined
 
     init() {
         let none = Bytes(start: nil, count: 0)
@@ -28,11 +30,12 @@ final class MessageEvent: EventColumns {
     private static let columns: [EventName: [Column]] = Dictionary(
         uniqueKeysWithValues: EventName.allCases.map { ($0, $0.columns.map { Column($0) } + [.metadata]) })
     private static let publishColumns = EventName.messagePublish.columns.map { Column($0) }
+    private static let sparkplugColumns = publishColumns + [.sparkplugMetrics]
     private static let droppedColumns = columns[.messageDropped] ?? []
 
     var present: [Column] {
         switch kind {
-        case .messagePublish: Self.publishColumns
+        case .messagePublish: definitions.isUndefined ? Self.publishColumns : Self.sparkplugColumns
         case .messageDropped: Self.droppedColumns
         default: Self.columns[kind] ?? Self.publishColumns
         }
@@ -76,6 +79,7 @@ final class MessageEvent: EventColumns {
     private func otherValue(of column: Column, _ arena: Arena) throws(EvaluationError) -> Value {
         if let failure { return try value(of: column, about: failure, arena) }
         return switch column {
+        case .sparkplugMetrics: definitions
         case Self.fromClientID: receiver == nil ? .undefined : message.publisher?.clientIDValue ?? .undefined
         case Self.fromUsername: receiver == nil ? .undefined : message.publisher?.usernameValue ?? .undefined
         case Self.reasonColumn: kind == .messageDropped || kind == .deliveryDropped ? .atom(reason) : .undefined

@@ -75,6 +75,19 @@ final class RuleStage {
         return isStored || message.traits.qos > 0 && pending.awaitDeadLetters() ? .written : []
     }
 
+    /// Gives the message that `body` runs or replays its column `sparkplug_metrics`. It is evaluated at once, since the
+    /// backlog has no place for the column.
+    func withDefinitions<Result>(_ definitions: Value, _ body: () -> Result) -> Result {
+        guard !definitions.isUndefined else { return body() }
+        window.evaluateBacklog()
+        evaluator.event.definitions = definitions
+        defer {
+            window.evaluateBacklog()
+            evaluator.event.definitions = .undefined
+        }
+        return body()
+    }
+
     /// Whether a sink of these rules asks its publishers to wait.
     @inline(__always)
     func isCongested(_ set: RuleSetRunner?) -> Bool { set?.isCongested(at: tick) ?? false }

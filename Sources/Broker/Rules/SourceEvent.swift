@@ -6,10 +6,12 @@ import Sinks
 /// The columns of a source's messages, read in place. Confined to its shard. [EMQX mqtt source]
 final class SourceEvent: EventColumns {
     private static let columns = EventName.bridgeMessage.columns.map { Column($0) }
+    private static let sparkplugColumns = columns + [.sparkplugMetrics]
     private static let (server, dup, retain) = (Column("server"), Column("dup"), Column("retain"))
     private static let receivedAt = Column("message_received_at")
 
     var message: (packet: PublishView, id: MessageID)?
+    var definitions = Value.undefined
     private let name = OutputBuffer(capacity: 64)
     private let server = OutputBuffer(capacity: 64)
     let receivedAt: Int64
@@ -21,7 +23,7 @@ final class SourceEvent: EventColumns {
         receivedAt = (time.read().wallNanoseconds - age) / 1_000_000
     }
 
-    var present: [Column] { Self.columns }
+    var present: [Column] { definitions.isUndefined ? Self.columns : Self.sparkplugColumns }
     /// Takes the place of a client id in the order of rows.
     var sender: Bytes { name.bytes }
 
@@ -37,6 +39,7 @@ final class SourceEvent: EventColumns {
         case .node: return context.nodeValue
         case .pubProps:
             return try MessageProperties.value(of: packet.properties, set: .publish, from: .server, in: context.arena)
+        case .sparkplugMetrics: return definitions
         case Self.server: return .string(server.bytes)
         case Self.dup: return .boolean(packet.isDuplicate)
         case Self.retain: return .boolean(packet.isRetained)

@@ -79,14 +79,16 @@ final class Shard: @unchecked Sendable {
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
             persistence: persistence, forwarding: forwarding, context: context)
 
-        routes = RouteResolver(shard: context.index, router: router, rules: rules.sets)
-        payloads = PayloadStage(routes: routes, rules: rules, drops: drops, context: context)
-        topics = try SpecialTopics(
-            delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
-        rules.republisher.topics = topics
+        routes = RouteResolver(shard: context.index, router: router, rules: rules.sets, retained: node.retained)
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
             context: context)
+        payloads = PayloadStage(
+            routes: routes, rules: rules, drops: drops, births: BirthTracker(store: node.retained, retained: retained),
+            context: context)
+        topics = try SpecialTopics(
+            delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
+        rules.republisher.topics = topics
         admission = PublishAdmission(
             rules: rules, outboxes: outboxes, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
             context: context)
@@ -183,7 +185,7 @@ final class Shard: @unchecked Sendable {
     func install(_ snapshot: RuleSnapshot) {
         rules.handOver()
         // Routes retain the previous rule sets, even those that were read after the router got these rules.
-        routes.removeAll()
+        routes.reset(for: snapshot)
         rules.install(snapshot)
     }
 

@@ -29,6 +29,7 @@ final class RetainedStore: Sendable {
     private let state = Guarded(State())
     /// Milliseconds since 1970 of the latest change. Written under the lock.
     private let latestTime = Atomic<Int64>(0)
+    private let birthCounter = Atomic(0)
     /// The most topics that may have one; 0 for no limit.
     private let limit: Int
     /// What all messages together may take in memory; 0 for no limit.
@@ -41,7 +42,17 @@ final class RetainedStore: Sendable {
 
     var count: Int { state.withLock { $0.count } }
 
-    func hasMessage(on topic: Bytes) -> Bool { state.withLock { Self.find(topic, in: $0.root) != nil } }
+    func hasMessage(on topic: Bytes) -> Bool { message(on: topic) != nil }
+
+    /// It may have expired.
+    func message(on topic: Bytes) -> Message? { state.withLock { Self.find(topic, in: $0.root) } }
+
+    /// Rises after each change of a ``BirthRecord``. Takes no lock.
+    var birthChanges: Int { birthCounter.load(ordering: .acquiring) }
+
+    private func noteChange(of topic: Bytes) {
+        if BirthRecord.isRecord(topic) { birthCounter.add(1, ordering: .releasing) }
+    }
 
     /// The time of a CONNECT for its ``RetainedWriter``: after all changes so far, even if the clock was set back. Takes no lock.
     func connectionTime(wall: Int64) -> Int64 { max(wall, latestTime.load(ordering: .relaxed) + 1) }
@@ -167,6 +178,7 @@ final class RetainedStore: Sendable {
         state.bytes += growth
         level.message = message
         state.expiry.update(level)
+        noteChange(of: message.view.topic)
         return .stored(nil)
     }
 
@@ -193,6 +205,7 @@ final class RetainedStore: Sendable {
             let isOwn = stamp == nil && !Self.isLocal(topic)
             let own = isOwn ? state.replica?.write(topic, isDeleted: true, wall: wall, by: writer) : nil
             let wasThere = Self.remove(levels[...], below: state.root, only: nil, &state)
+            if wasThere { noteChange(of: topic) }
             if wasThere || stamp != nil || own != nil { persist(stamp ?? own, wasThere) }
             return own
         }

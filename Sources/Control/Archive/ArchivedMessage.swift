@@ -31,6 +31,7 @@ struct ArchivedMessage: Decodable {
         )
         (original.id, original.receivedAt, original.clientID, original.peerHost) = (id, timestamp, clientid, peerhost)
         original.username = username.isEmpty ? nil : username
+        original.detail = detail
         return original
     }
 

@@ -61,6 +61,8 @@ extension Column {
     @inlinable public static var publishReceivedAt: Column { Column(id: 13) }
     @inlinable public static var clientAttrs: Column { Column(id: 14) }
     @inlinable public static var metadata: Column { Column(id: 15) }
+    /// See ``SparkplugResolution/definitions``.
+    @inlinable public static var sparkplugMetrics: Column { Column(id: 16) }
 
     fileprivate static let fixedNames = [
         "event",
@@ -79,5 +81,6 @@ extension Column {
         "publish_received_at",
         "client_attrs",
         "metadata",
+        "sparkplug_metrics",
     ]
 }

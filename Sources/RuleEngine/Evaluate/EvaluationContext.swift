@@ -61,7 +61,9 @@ package final class EvaluationContext {
         guard let codec = declaration?.codec, case let payload = try event.value(of: .payload, in: self),
             payload.kind == .string
         else { return arena.declare(payload: Bytes(start: nil, count: 0), codec: nil) }
-        arena.declare(payload: payload.bytes, codec: codec, name: declaration?.name ?? "")
+        let definitions =
+            declaration?.format == .sparkplug ? try event.value(of: .sparkplugMetrics, in: self) : .undefined
+        arena.declare(payload: payload.bytes, codec: codec, name: declaration?.name ?? "", definitions: definitions)
     }
 
     /// Checks a payload against its topic's format and schema. It uses the arena, which the caller resets.

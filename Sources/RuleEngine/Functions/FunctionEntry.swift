@@ -87,6 +87,7 @@ package enum FunctionTable {
         window,
         codec,
         schema,
+        sparkplug,
         hash,
         hmac,
         string,

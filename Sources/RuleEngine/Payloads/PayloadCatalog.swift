@@ -29,7 +29,7 @@ package final class PayloadCatalog: @unchecked Sendable {
     package func declaration(for topic: Bytes) -> PayloadDeclaration? {
         var position = -1
         index.match(topic) { position = $0.pointee }
-        return position < 0 ? nil : declarations[position]
+        return position >= 0 && declarations[position].covers(topic) ? declarations[position] : nil
     }
 
     /// The declarations that may apply to the events of a statement with this FROM.

@@ -1,3 +1,5 @@
+package import Buffers
+
 /// The format of some topics' payloads: an entry of `payloads` in a rule file.
 package final class PayloadDeclaration: Sendable {
     package enum Format: String, Sendable, CaseIterable {
@@ -42,11 +44,14 @@ package final class PayloadDeclaration: Sendable {
             switch format {
             case .json: nil
             case .protobuf: message
-            case .sparkplug: SparkplugCodec.withoutBirth
+            case .sparkplug: SparkplugCodec.shared
             case .cbor: CBORCodec.shared
             case .msgpack: MessagePackCodec.shared
             }
     }
+
+    /// Whether it applies to a topic that matches its filters. Sparkplug's STATE messages are JSON or text.
+    package func covers(_ topic: Bytes) -> Bool { format != .sparkplug || !SparkplugTopic.isState(topic) }
 
     /// The type of its payloads.
     package var type: PayloadType { validator?.type ?? codec?.type ?? .any }

@@ -37,6 +37,7 @@ struct RuleTrial {
                 renderer.renderError(error, &seen)
             }
         }
+        var births = SparkplugSequence()
         offline.advance(to: test.now, receive)
         for input in test.inputs {
             offline.advance(to: test.now + input.at, receive)
@@ -46,13 +47,27 @@ struct RuleTrial {
                 if let problem = forget(key, receive) { seen.refusals.append(problem) }
             case nil:
                 let rows = seen.rows.count
-                if listens(to: input) { offline.feed(DictionaryEvent(input.columns), receive) }
+                let columns = input.columns + sparkplugColumns(of: input, &births)
+                if listens(to: input) { offline.feed(DictionaryEvent(columns), receive) }
                 seen.passes.append(seen.rows.count > rows)
             }
         }
         if let until = test.until { offline.advance(to: test.now + until, receive) }
         seen.needsUntil = test.until == nil && offline.horizon > 0
         return seen
+    }
+
+    /// A birth counts also if the rule does not take it.
+    private func sparkplugColumns(of input: RuleTestCase.Input, _ births: inout SparkplugSequence)
+        -> [(name: String, value: StoredValue)]
+    {
+        guard input.event == .messagePublish || input.event == .bridgeMessage,
+            case .string(let topic)? = input.columns.first(where: { $0.name == "topic" })?.value,
+            case .string(let payload)? = input.columns.first(where: { $0.name == "payload" })?.value,
+            let definitions = births.definitions(topic: topic, payload: payload),
+            topic.withUnsafeBytes(definition.compiled.options.resources.payloads.declaration)?.format == .sparkplug
+        else { return [] }
+        return [(Column.sparkplugMetrics.name, definitions)]
     }
 
     /// - Returns: why `sluice ctl rules forget` would fail.

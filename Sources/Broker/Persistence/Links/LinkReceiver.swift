@@ -77,7 +77,8 @@ struct LinkReceiver {
         while let record = batch.next() {
             switch record {
             case .set(let received, let stamp):
-                guard shard.context.settings.retainerEnabled, received.traits.expiresAt > wall else { continue }
+                let isWanted = shard.context.settings.retainerEnabled || BirthRecord.isRecord(received.topic)
+                guard isWanted, received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
                 let outcome = store.store(message, stamp: stamp, wall: wall) {
                     shard.persistence?.save(retained: message, origin: stamp.origin).contains(.refused) != true

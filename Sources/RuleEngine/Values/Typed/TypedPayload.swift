@@ -72,6 +72,9 @@ extension Arena {
         typedPayload.count >= 0 && isDeclared(text) ? typedPayload.codec : nil
     }
 
+    /// Undefined for a text that is not the declared payload.
+    func definitions(of text: Bytes) -> Value { codec(of: text) == nil ? .undefined : typedPayload.definitions }
+
     @inline(never)
     private func isDeclared(_ text: Bytes) -> Bool {
         Self.equal(text, firstPayload) || typedPayload.others.contains { Self.equal(text, $0) }
