@@ -24,7 +24,7 @@ struct JSONSchemaCheck {
 
     @inline(__always)
     private mutating func passes(_ node: Node, _ value: Value, _ marks: Marks?) throws(EvaluationError) -> Bool {
-        if node.pointee.uncheckedKinds.contains(JSONSchemaKinds(of: value)) { return true }
+        if node.pointee.plainlyPasses(value) { return true }
         if node.pointee.isShared, marks == nil, budget.spent > JSONSchemaVerdicts.stepsBeforeUse {
             return try passesOnce(node, value)
         }

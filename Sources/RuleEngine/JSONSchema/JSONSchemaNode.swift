@@ -41,8 +41,11 @@ struct JSONSchemaNode: BitwiseCopyable {
 
     /// `type`; empty for the schema `false`.
     var kinds = JSONSchemaKinds.all
-    /// The kinds whose values pass without a further look.
-    var uncheckedKinds: JSONSchemaKinds = []
+    /// The kinds for which ``plainlyPasses(_:)`` needs no other keyword than their range or their length.
+    var plainKinds: JSONSchemaKinds = []
+    /// The nearest doubles to the bounds of numbers.
+    var plainLow = -Double.infinity
+    var plainHigh = Double.infinity
     /// Whether more than one subschema applies it, so that it may meet one value many times.
     var isShared = false
     /// Whether it applies other subschemas to the same value.
@@ -95,22 +98,39 @@ struct JSONSchemaNode: BitwiseCopyable {
         return Array([allOf, anyOf, oneOf].joined()) + single.compactMap { $0 }
     }
 
+    /// A quick test that most valid scalars pass. False says nothing.
+    @inline(__always)
+    func plainlyPasses(_ value: Value) -> Bool {
+        guard plainKinds.contains(JSONSchemaKinds(of: value)) else { return false }
+        switch value.kind {
+        case .integer, .float:
+            // Rounding keeps the order, so a number whose double is strictly inside is inside.
+            let number = value.kind == .float ? value.float : Double(value.integer)
+            return plainLow < number && number < plainHigh
+        case .string: return Int(value.count) <= length.max && (Int(value.count) + 3) / 4 >= length.min
+        case .bigInteger, .atom, .bitString: return false
+        case .undefined, .null, .boolean, .array, .object: return true
+        }
+    }
+
     /// Derives what lets a check skip keywords, once all of them are set.
     mutating func summarize() {
         hasParts = !parts.isEmpty
         guard !hasParts, allowed == nil else { return }
-        uncheckedKinds = kinds
-        if !numbers.isEmpty { uncheckedKinds.subtract(.number) }
-        if length != Size() || pattern != nil { uncheckedKinds.subtract(.string) }
+        plainKinds = kinds
+        plainLow = numbers.lower?.nearestDouble ?? -.infinity
+        plainHigh = numbers.upper?.nearestDouble ?? .infinity
+        if numbers.divisor != nil { plainKinds.subtract(.number) }
+        if pattern != nil { plainKinds.subtract(.string) }
         let forItems = [prefixItems.first, items, contains, unevaluatedItems]
         if itemCount != Size() || hasUniqueItems || forItems.contains(where: { $0 != nil }) {
-            uncheckedKinds.subtract(.array)
+            plainKinds.subtract(.array)
         }
         let forMembers = [patternProperties.first?.schema, additionalProperties, propertyNames, unevaluatedProperties]
         if memberCount != Size() || properties.count + dependencies.count > 0
             || forMembers.contains(where: { $0 != nil })
         {
-            uncheckedKinds.subtract(.object)
+            plainKinds.subtract(.object)
         }
     }
 }
@@ -144,7 +164,9 @@ struct JSONSchemaKinds: OptionSet, BitwiseCopyable {
         case .undefined, .null: self = .null
         case .boolean: self = .boolean
         case .integer, .bigInteger: self = .integer
-        case .float: self = value.float.rounded(.towardZero) == value.float ? .integer : .fraction
+        case .float:
+            // Rounding would call the C library.
+            self = value.float.magnitude < 0x1p52 && Double(Int(value.float)) != value.float ? .fraction : .integer
         case .string, .atom, .bitString: self = .string
         case .array: self = .array
         case .object: self = .object

@@ -5,13 +5,13 @@ struct JSONSchemaNumbers: BitwiseCopyable {
     struct Bound: BitwiseCopyable {
         let limit: Value
         let isExclusive: Bool
+
+        var nearestDouble: Double { BigInteger(limit)?.nearestDouble ?? limit.float }
     }
 
     var lower: Bound?
     var upper: Bound?
     var divisor: Divisor?
-
-    var isEmpty: Bool { lower == nil && upper == nil && divisor == nil }
 
     /// The keyword that a number breaks.
     @inline(__always)

@@ -50,7 +50,7 @@ package final class JSONSchemaValidator: @unchecked Sendable {
         } catch {
             throw Problem(
                 file: main, pointer: [], message: "the schema is too large",
-                hint: "the limits are 8 MiB for a file, \(JSONSchemaNode.maxCount) subschemas and 64 MiB of memory")
+                hint: "the limits are \(JSONSchemaNode.maxCount) subschemas and 64 MiB of memory")
         }
     }
 
