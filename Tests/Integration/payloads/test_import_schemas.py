@@ -179,3 +179,9 @@ def test_a_file_in_emqx_s_format_loads_without_an_import(tmp_path):
     rules = {"r": rule("SELECT schema_decode('order', payload) AS v FROM \"t\"")}
     path.write_text(hocon({"order": {"type": "json", "source": ORDER}}, [validation("orders", check)], rules))
     run_sluice("rules", "check", str(path))
+
+
+def test_a_keyword_that_its_draft_ignores_is_a_warning(imported):
+    schema = {**json.loads(ORDER), "$ref": "#/definitions/any", "definitions": {"any": {}}}
+    result = imported({"cluster.hocon": hocon({"order": {"type": "json", "source": json.dumps(schema)}})})
+    assert any("`required` has no effect beside `$ref`" in warning for warning in result.report["warnings"])
