@@ -126,7 +126,9 @@ package final class ControlPlane: Sendable {
     }
 
     /// Nil if there is nothing to decode for the caller.
-    package func payloadViewer(for caller: Caller) -> PayloadViewer? { PayloadViewer(resources(for: caller).payloads) }
+    package func payloadViewer(for caller: Caller) -> PayloadViewer? {
+        PayloadViewer(resources(for: caller).payloads, births: CurrentBirths(node))
+    }
 
     package var readiness: Readiness { Readiness(node, rules, evacuation, discovery) }
 

@@ -29,7 +29,10 @@ package final class StoredFormats {
     package func declare(_ payload: Bytes, of row: ArchiveRow, as declaration: PayloadDeclaration, in arena: Arena) {
         var codec = declaration.codec
         if row.isRedacted { codec = codec.map { RedactedCodec($0, without: redactedPaths(of: row)) } }
-        arena.declare(payload: payload, codec: codec)
+        // The definitions point into the text, so the arena gets a copy.
+        let detail = declaration.format == .sparkplug ? try? arena.string(copying: unescaped(row.detail)) : nil
+        let definitions = detail.map { SparkplugResolution.definitions(inDetail: $0.bytes, arena) }
+        arena.declare(payload: payload, codec: codec, definitions: definitions ?? .undefined)
     }
 
     /// Valid until the next call.

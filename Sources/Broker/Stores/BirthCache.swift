@@ -2,7 +2,7 @@ import Buffers
 import RuleEngine
 
 /// The births that one shard has read from the retained store. While none changes, a look-up takes no lock and allocates
-/// nothing. Confined to its shard.
+/// nothing. Confined to one thread.
 final class BirthCache {
     private final class Entry {
         let topic: [UInt8]
@@ -32,18 +32,25 @@ final class BirthCache {
 
     init(store: RetainedStore) { self.store = store }
 
-    /// - Parameter topic: of a ``BirthRecord``.
+    /// - Parameters:
+    ///   - topic: of a ``BirthRecord``.
+    ///   - latest: milliseconds since 1970; a birth that was received later is ignored.
     /// - Returns: a birth that the cache retains until the next call.
-    func birth(at topic: Bytes, scratch: Arena) -> SparkplugBirth? {
+    func birth(at topic: Bytes, notAfter latest: Int64 = .max, scratch: Arena) -> SparkplugBirth? {
+        let entry = entry(at: topic, scratch)
+        return entry.record?.traits.receivedAt ?? 0 <= latest ? entry.birth : nil
+    }
+
+    private func entry(at topic: Bytes, _ scratch: Arena) -> Entry {
         let hash = topicHash(topic)
         let changes = store.birthChanges
         var known = entries[hash]
         if known?.topic.withUnsafeBytes({ compareBytes($0, topic) }) != 0 { known = nil }
-        if let known, known.changes == changes { return known.birth }
+        if let known, known.changes == changes { return known }
         let record = store.message(on: topic)
         let entry = known.flatMap { $0.record === record ? $0 : nil } ?? add(topic, hash, record, scratch)
         entry.changes = changes
-        return entry.birth
+        return entry
     }
 
     private func add(_ topic: Bytes, _ hash: UInt64, _ record: Message?, _ scratch: Arena) -> Entry {

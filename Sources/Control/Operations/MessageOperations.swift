@@ -233,7 +233,8 @@ package enum MessageOperations {
         else { throw notFound }
         var record = record(message)
         record.payload = Data(message.payload).base64EncodedString()
-        record.payloadDecoded = plane.payloadViewer(for: caller)?.decoded(message.payload, topic: message.topic)
+        record.payloadDecoded = plane.payloadViewer(for: caller)?.decoded(
+            message.payload, topic: message.topic, receivedAt: message.receivedAt)
         return record
     }
 

@@ -1,4 +1,5 @@
 import Archive
+import Broker
 import Buffers
 import RuleEngine
 
@@ -31,23 +32,29 @@ package final class PayloadViewer {
 
     private let payloads: PayloadCatalog
     private let stored: StoredFormats
+    private let births: CurrentBirths?
     private let output = OutputBuffer()
     private let line = OutputBuffer()
     private lazy var arena = Arena()
     private var totalBytes = 0
 
     /// Nil if no topic has a binary format.
-    init?(_ payloads: PayloadCatalog) {
+    init?(_ payloads: PayloadCatalog, births: CurrentBirths? = nil) {
         guard let stored = StoredFormats(payloads) else { return nil }
+        self.births = births
         self.payloads = payloads
         self.stored = stored
     }
 
     /// For a live or retained message. Nil unless its topic has a binary format.
-    package func decoded(_ payload: [UInt8], topic: String) -> DecodedPayload? {
+    package func decoded(_ payload: [UInt8], topic: String, receivedAt: Int64) -> DecodedPayload? {
         guard let declaration = Array(topic.utf8).withUnsafeBytes(payloads.declaration), declaration.codec != nil
         else { return nil }
-        return decoded(payload, declaration, isRedacted: false) { arena.declare(payload: $0, codec: declaration.codec) }
+        return decoded(payload, declaration, isRedacted: false) { bytes in
+            let births = declaration.format == .sparkplug ? births : nil
+            let definitions = births?.definitions(of: bytes, topic: topic, receivedAt: receivedAt, in: arena)
+            arena.declare(payload: bytes, codec: declaration.codec, definitions: definitions ?? .undefined)
+        }
     }
 
     /// For a row that a query has found. Nil unless it has the payload of a topic with a binary format.

@@ -74,7 +74,7 @@ final class TailStream: Sendable {
                 timestamp: message.receivedAt,
                 payload: text ?? Data(message.payload).base64EncodedString(),
                 payloadEncoding: text == nil ? .base64 : .plain,
-                payloadDecoded: viewer?.decoded(message.payload, topic: message.topic))
+                payloadDecoded: viewer?.decoded(message.payload, topic: message.topic, receivedAt: message.receivedAt))
             bytes += "data: ".utf8
             bytes += try ControlJSON.encode(event)
             bytes += "\n\n".utf8
