@@ -44,8 +44,8 @@ package final class JSONPathSet: @unchecked Sendable {
     }
 
     /// Memory rather than arrays, whose owners would be counted for each pass.
-    private let nodes: UnsafeMutableBufferPointer<Node>
-    private let keys: UnsafeMutableBufferPointer<UInt8>
+    let nodes: UnsafeMutableBufferPointer<Node>
+    let keys: UnsafeMutableBufferPointer<UInt8>
     /// Whether text on the way is decoded as JSON for the next step, as the paths of SQL do.
     let decodesText: Bool
     private let slots: [Int]
