@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Coverage-guided fuzzing (libFuzzer) of what reads a stranger's bytes first: MQTT packets, PROXY headers, WebSocket requests and
-frames. See Tests/Fuzzing/README.md.
+frames, and typed payloads. See Tests/Fuzzing/README.md.
 
-    scripts/fuzz-parsers.py [--seconds 20] [--only packets|proxy-header|websocket] [--jobs 1] [--build-only]
+    scripts/fuzz-parsers.py [--seconds 20] [--only packets|proxy-header|websocket|payloads] [--jobs 1] [--build-only]
 
 Each target is built from the sources that it tests, with the address sanitizer. It begins with its corpus in Tests/Fuzzing/Corpus
 and what earlier runs found worth keeping in .build/fuzz; a finding is written to a file, which replays it.
@@ -85,7 +85,18 @@ def websocket() -> Path:
     return target("websocket", [FOLDER / "FuzzWebSocket.swift", *sources], *flags, *modules, *objects)
 
 
-TARGETS = {"packets": packets, "proxy-header": proxy_header, "websocket": websocket}
+def payloads() -> Path:
+    """The readers of typed payloads, with the folders of RuleEngine below them. Optimising them would take minutes."""
+    folders = ["Text", "Values", "Arithmetic", "Regex", "Protobuf", "BinaryJSON", "JSONSchema", "Sparkplug"]
+    sources = [path for name in folders for path in swift_files(f"Sources/RuleEngine/{name}")]
+    maps = [part for name in ("CCrypto", "CPCRE2")
+            for part in ("-Xcc", f"-fmodule-map-file={ROOT}/Sources/System/{name}/module.modulemap")]
+    modules = [module(name, swift_files(f"Sources/{name}")) for name in ("Buffers", "Topics")]
+    sources += [FOLDER / "FuzzPayloads.swift", FOLDER / "FuzzSchemas.swift"]
+    return target("payloads", sources, "-Onone", *maps, *modules)
+
+
+TARGETS = {"packets": packets, "proxy-header": proxy_header, "websocket": websocket, "payloads": payloads}
 
 
 def run(name: str, binary: Path, seconds: float, jobs: int) -> bool:
@@ -117,7 +128,8 @@ def main() -> int:
     OUT.mkdir(parents=True, exist_ok=True)
     names = [options.only] if options.only else list(TARGETS)
     # What two of them have in common comes first.
-    module("Buffers", swift_files("Sources/Buffers"))
+    for name in ("Buffers", "Topics"):
+        module(name, swift_files(f"Sources/{name}"))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         binaries = dict(zip(names, pool.map(lambda name: TARGETS[name](), names)))
     if options.build_only:
