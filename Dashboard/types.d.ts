@@ -250,7 +250,7 @@ interface Preview {
   message?: string | null;
   row?: unknown;
   requests: HTTPRequest[];
-  published: { topic: string; payload: string; qos: number; retain: boolean }[];
+  published: { topic: string; payload: string; format?: string; qos: number; retain: boolean }[];
   lines: { action: string; path: string; text: string }[];
   unrendered: { action: string; reason: string }[];
   yaml: string;

@@ -17,10 +17,11 @@ export function whyNoRow({ reason, message }) {
     incase: t("No row: INCASE filtered out every element."),
     foreach: t("No row: FOREACH found no element."),
     state: t("No row: the rule needs further messages."),
+    refused: t("The broker refuses the message before any rule sees it."),
     error: t("The statement fails on this input."),
   };
   return notice(
-    reason === "error" ? "bad" : "neutral",
+    reason === "error" || reason === "refused" ? "bad" : "neutral",
     h("strong", {}, reasons[reason]),
     h("p", {}, nodeMessage(/^\w+(?=:)/.exec(message ?? "")?.[0], message)),
   );
@@ -55,8 +56,11 @@ export function previewView(preview) {
     [...new Set(problems)].map(problemNotice),
     unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
     requests.map((request) => part(t("Request"), requestView(request))),
-    published.map(({ topic, qos, payload }) =>
-      part(t("Republish"), preformatted([h("strong", {}, topic), `  QoS ${qos}\n\n`, highlightedJSON(payload)])),
+    published.map(({ topic, qos, payload, format }) =>
+      part(
+        t("Republish"),
+        preformatted([h("strong", {}, topic), `  QoS ${qos}${format ? `  ${format}` : ""}\n\n`, highlightedJSON(payload)]),
+      ),
     ),
     lines.map(({ path, text }) => part(t("File"), preformatted([h("strong", {}, path), `\n\n${text}`]))),
     hasEffects && h("small", { class: "muted" }, t("This is a preview. Nothing is sent.")),

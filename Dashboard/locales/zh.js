@@ -507,6 +507,7 @@ export default {
   "No row: INCASE filtered out every element.": "无输出：所有元素均未通过 INCASE。",
   "No row: the condition filtered it out.": "无输出：未通过条件。",
   "No row: the rule needs further messages.": "没有输出行：该规则还需要更多消息。",
+  "The broker refuses the message before any rule sees it.": "Broker 会在任何规则处理之前拒绝该消息。",
   "No rule applies, so the default decides.": "没有规则匹配，按默认设置处理。",
   "No rule matched its topic.": "没有规则命中其主题。",
   "No rule matches": "没有匹配的规则",

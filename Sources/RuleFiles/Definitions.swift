@@ -259,4 +259,12 @@ package struct LoadedRules: Sendable {
     package internal(set) var files: [String] = []
 
     package var isValid: Bool { !problems.hasErrors }
+
+    /// Of the schemas, declarations and validations that are missing from the definition.
+    package var payloadErrors: [ConfigProblem] {
+        let ids = broken.keys.filter { id in ["schema:", "payload:", "validation:"].contains { id.hasPrefix($0) } }
+        // A declaration inherits the errors of its schema.
+        var seen: Set<String> = []
+        return ids.sorted().flatMap { broken[$0] ?? [] }.filter { seen.insert($0.headline).inserted }
+    }
 }

@@ -40,6 +40,8 @@ package enum PreviewOperations {
     package struct Message: ControlMessage {
         package var topic: String
         package var payload: String
+        /// Set if the message is published in this binary format. `payload` is then its JSON.
+        package var format: String?
         package var qos: Int
         package var retain: Bool
     }
@@ -64,7 +66,7 @@ package enum PreviewOperations {
         package var rows: [String] = []
         /// For each row, the milliseconds since the first event.
         package var rowTimes: [Int] = []
-        /// Why there is no row: `from`, `where`, `incase`, `foreach`, `state` or `error`.
+        /// Why there is no row: `from`, `where`, `incase`, `foreach`, `state`, `refused` or `error`.
         @Nullable package var reason: String? = nil
         @Nullable package var message: String? = nil
         package var requests: [Request] = []

@@ -34,7 +34,7 @@ package enum SQLOperations {
         /// One JSON text per row.
         package var rows: [String]
         package var isForeach: Bool
-        /// Why there is no row: `from`, `where`, `incase`, `foreach` or `state`.
+        /// Why there is no row: `from`, `where`, `incase`, `foreach`, `state` or `refused`.
         package var reason: String?
         package var message: String?
     }
@@ -76,14 +76,15 @@ package enum SQLOperations {
         return compiled
     }
 
-    /// With the active tables.
+    /// With the active tables, schemas and checks.
     static func compile(_ sql: String, _ rules: RuleDeployment) throws(ControlError) -> (
         rule: TriedRule?, findings: [TriedRule.Finding]
     ) {
         guard sql.utf8.count <= maxStatementBytes else {
             throw ControlError(.tooLarge, "a statement must be at most \(maxStatementBytes) bytes")
         }
-        return TriedRule.compile(sql, resources: rules.definitions.resources)
+        let definitions = rules.definitions
+        return TriedRule.compile(sql, resources: definitions.resources, validations: definitions.validations)
     }
 
     /// EMQX's example values apply to the columns that are left out.
@@ -93,9 +94,8 @@ package enum SQLOperations {
         request.event = columns.removeValue(forKey: "event_type")?.string
         if request.event == "message_publish" || request.event == nil && columns["topic"] != nil {
             request.event = "message_publish"
-            columns.merge(["clientid": "c_emqx", "username": "u_emqx", "qos": 1, "payload": #"{"msg":"hello"}"#]) {
-                given, _ in given
-            }
+            request.examplePayload = Array(#"{"msg":"hello"}"#.utf8)
+            columns.merge(["clientid": "c_emqx", "username": "u_emqx", "qos": 1]) { given, _ in given }
         }
         request.settings = columns.sorted { $0.key < $1.key }.map { name, value in
             "\(name)=\(name == "payload" ? value.string ?? value.text : value.text)"

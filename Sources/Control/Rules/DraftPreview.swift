@@ -41,7 +41,8 @@ struct DraftPreview {
         shown.value = RuleSecrets.masked(document.value)
         restoreSecrets()
         let (statement, draft) = document.kind == .rule ? try compileRule() : compileWebhook()
-        let preview = statement.flatMap { evaluate($0, draft) }
+        let validations = rules.definitions.validations
+        let preview = statement.flatMap { evaluate($0.checked(by: validations), draft) }
         if let preview { result.add(preview) }
         result.yaml = PreviewFile.text(shown, preview: preview)
     }
@@ -138,6 +139,7 @@ struct DraftPreview {
             throw ControlError(.rejected, "payload_base64 is not valid base64")
         }
         request.payload = Array(bytes)
+        request.isPayloadRaw = true
         request.settings.removeAll { $0.hasPrefix("payload=") }
         return request
     }
@@ -151,7 +153,7 @@ extension PreviewOperations.Preview {
         row = rows.first.flatMap { JSONValue(Array($0.utf8)) }
         requests = preview.requests.map(PreviewOperations.Request.init)
         published = preview.published.map {
-            .init(topic: text($0.topic), payload: text($0.payload), qos: $0.qos, retain: $0.retain)
+            .init(topic: text($0.topic), payload: text($0.payload), format: $0.format, qos: $0.qos, retain: $0.retain)
         }
         lines = preview.lines.map { .init(action: $0.action, path: $0.path, text: text($0.text)) }
         unrendered = preview.unrendered.map { .init(action: $0.action, reason: APIRuleSet.namingWebhooks($0.reason)) }

@@ -60,7 +60,9 @@ package final class CompiledRule: @unchecked Sendable {
         slotCount = compiler.slotCount
         usesEvent = compiler.usesEvent
         repeatsEvent = compiler.repeatsEvent
-        plan = compiler.plan(topics, payloadPaths.names)
+        var plan = compiler.plan(topics, payloadPaths.names)
+        if mayBeTyped { plan.describe(declarations) }
+        self.plan = plan
     }
 
     /// - Parameters:

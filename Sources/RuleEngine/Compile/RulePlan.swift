@@ -3,7 +3,7 @@ package struct RulePlan: Sendable, Encodable {
     /// One thing that happens for an event.
     package struct Step: Sendable, Encodable {
         package enum Kind: String, Sendable, Encodable {
-            /// The payload is read as JSON.
+            /// The payload is read, as JSON or in its declared format.
             case scan
             case field
             /// WHERE: where it is false, nothing follows.
@@ -44,6 +44,8 @@ package struct RulePlan: Sendable, Encodable {
     /// In ascending order; `*` among them reads all.
     package internal(set) var columns: [String] = []
     package internal(set) var paths: [String] = []
+    /// For each declaration of its topics, the filters and the format; nil unless one is binary.
+    package internal(set) var formats: [String]?
     package internal(set) var folded: [Folded] = []
     package internal(set) var steps: [Step] = []
     /// Functions whose result depends on more than their arguments, in ascending order.
@@ -57,7 +59,8 @@ extension RulePlan {
         for filter in filters { text += "  listens to publishes to \"\(filter)\"\n" }
         for event in events { text += "  listens to the event \(event)\n" }
         text += "  reads columns: \(Self.list(columns))\n"
-        text += "  reads JSON paths: \(Self.list(paths))\n"
+        for format in formats ?? [] { text += "  payloads of \(format)\n" }
+        text += "  reads \(formats == nil ? "JSON" : "payload") paths: \(Self.list(paths))\n"
         for one in folded { text += "  constant: \(one.text) is \(one.value)\n" }
         text += "  order of evaluation:\n"
         for (index, step) in steps.enumerated() {
@@ -67,6 +70,18 @@ extension RulePlan {
         }
         if !impureFunctions.isEmpty { text += "  depends on more than the event: \(Self.list(impureFunctions))\n" }
         return text
+    }
+
+    /// For a rule that may read a payload of a binary format.
+    mutating func describe(_ declarations: [PayloadDeclaration]) {
+        formats = declarations.map { declaration in
+            let filters = declaration.topics.map { "\"\($0)\"" }.joined(separator: ", ")
+            return "\(filters): \(declaration.format.rawValue)" + (declaration.messageName.map { " \($0)" } ?? "")
+        }
+        let scan = Step(
+            .scan, "the payload in its topic's format, for the paths above",
+            note: "if it is malformed, the rule fails regardless of WHERE")
+        steps = steps.map { $0.kind == .scan ? scan : $0 }
     }
 
     private static func list(_ names: [String]) -> String { names.isEmpty ? "none" : names.joined(separator: ", ") }

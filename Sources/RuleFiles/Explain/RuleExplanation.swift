@@ -1,6 +1,6 @@
 import ConfigSchema
 import RowQueue
-import RuleEngine
+package import RuleEngine
 import Sinks
 
 /// A rule's compiled form: what `sluice rules explain` shows.
@@ -50,12 +50,15 @@ package struct RuleExplanation: Sendable, Encodable {
     /// A statement that no rule file holds.
     ///
     /// - Returns: nil when it has errors; the findings as a person reads them.
-    package static func of(sql: String, sample: RuleSample?) -> (explanation: RuleExplanation?, findings: String) {
-        let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "sql")
+    package static func of(sql: String, resources: RuleResources, sample: (CompiledRule) throws -> RuleSample?) rethrows
+        -> (explanation: RuleExplanation?, findings: String)
+    {
+        let (rule, diagnostics) = CompiledRule.compile(
+            sql: sql, id: "sql", options: CompileOptions(resources: resources))
         let findings = diagnostics.map { $0.rendered(in: sql) }.joined()
         guard let rule else { return (nil, findings) }
         var explanation = RuleExplanation(rule)
-        explanation.measure(rule, sample, .text)
+        explanation.measure(rule, try sample(rule), .text)
         return (explanation, findings)
     }
 

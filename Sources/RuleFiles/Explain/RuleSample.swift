@@ -15,7 +15,9 @@ package struct RuleSample: Sendable {
         for (index, node) in rule.tests.enumerated() {
             var context = ReadContext(path: ["tests"])
             guard
-                let test = RuleTestFields.read(node, number: index + 1, of: rule.compiled, defaults: defaults, &context)
+                let test = RuleTestFields.read(
+                    node, number: index + 1, of: rule.compiled, defaults: defaults, typed: TypedTopics(rule.compiled),
+                    &context)
             else {
                 continue
             }
@@ -31,13 +33,17 @@ package struct RuleSample: Sendable {
 
     /// An event written like the `input` of an inline test, in YAML or JSON.
     ///
+    /// - Parameter rule: its typed topics decide how the payload is encoded.
     /// - Returns: nil with problems.
-    package static func read(_ source: SourceFile, origin: String) -> (sample: RuleSample?, problems: [ConfigProblem]) {
+    package static func read(_ source: SourceFile, origin: String, for rule: CompiledRule? = nil) -> (
+        sample: RuleSample?, problems: [ConfigProblem]
+    ) {
         let parsed = YAMLParser.parse(source)
         guard !parsed.problems.hasErrors, let node = parsed.documents.first else { return (nil, parsed.problems) }
         var context = ReadContext(path: ["sample"])
         let now: Int64 = 1_767_225_600_000_000_000
-        guard let input = RuleTestInput.read(node, over: nil, now: now, of: nil, &context) else {
+        let typed = rule.map { TypedTopics($0) } ?? TypedTopics.none
+        guard let input = RuleTestInput.read(node, over: nil, now: now, of: nil, typed: typed, &context) else {
             return (nil, parsed.problems + context.problems)
         }
         let sample = RuleSample(columns: input.columns, event: input.event, now: now + input.at, origin: origin)

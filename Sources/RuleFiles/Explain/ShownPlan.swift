@@ -2,12 +2,13 @@ package import RuleEngine
 
 /// A rule's plan without the names that a secret has filled in. Outside of single quotes, a secret is read as a column or a path.
 package struct ShownPlan: Sendable, Encodable {
-    private enum CodingKeys: CodingKey { case filters, events, columns, paths, folded, steps, impureFunctions }
+    private enum CodingKeys: CodingKey { case filters, events, columns, paths, formats, folded, steps, impureFunctions }
 
     package let filters: [String]
     package let events: [String]
     package let columns: [String]
     package let paths: [String]
+    package let formats: [String]?
     package let folded: [RulePlan.Folded]
     package let steps: [RulePlan.Step]
     package let impureFunctions: [String]
@@ -25,6 +26,7 @@ package struct ShownPlan: Sendable, Encodable {
         events = plan.events
         columns = plan.columns.map(shown).sorted()
         paths = plan.paths.map(shown)
+        formats = plan.formats
         folded = plan.folded
         steps = plan.steps
         impureFunctions = plan.impureFunctions

@@ -84,9 +84,12 @@ enum RuleTestFields {
     ].map { Field($0, .any, doc: "") }
     static let expectFields = FieldSet("expect", any)
 
-    /// - Parameter defaults: `test_defaults`: `env` for all tests, the rest under every input.
+    /// - Parameters:
+    ///   - defaults: `test_defaults`: `env` for all tests, the rest under every input.
+    ///   - typed: only together with the defaults, which may give an input its topic.
     static func read(
-        _ node: YAMLNode, number: Int, of rule: CompiledRule?, defaults: YAMLNode?, _ context: inout ReadContext
+        _ node: YAMLNode, number: Int, of rule: CompiledRule?, defaults: YAMLNode?, typed: TypedTopics = .none,
+        _ context: inout ReadContext
     ) -> RuleTestCase? {
         guard let values = all.read(node, &context) else {
             if let wanted = node["expect"] { _ = expectFields.read(wanted, &context) }
@@ -102,7 +105,7 @@ enum RuleTestFields {
             return nil
         }
         let read = nodes.map { node in
-            RuleTestInput.read(node, over: inputDefaults, now: values[now], of: rule, &context)
+            RuleTestInput.read(node, over: inputDefaults, now: values[now], of: rule, typed: typed, &context)
         }
         let events = read.compactMap { $0 }
         guard events.count == read.count, let expect = expectation(values[expect], &context) else { return nil }

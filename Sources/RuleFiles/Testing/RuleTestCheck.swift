@@ -51,7 +51,11 @@ struct RuleTestCheck {
                         : "it raised \(names.joined(separator: ", ")), expected \(node.kindInWords)")
             }
         } else if let error = seen.errors.first {
-            fail(expect.node, "it raised \(error.name): \(error.explanation)")
+            guard error.name == OfflineChecks.errorName else {
+                return fail(expect.node, "it raised \(error.name): \(error.explanation)")
+            }
+            let hint = "correct the input, or expect `error: \(error.name)`"
+            found.append(expect.node.problem(.failedTest, error.explanation, hint: hint))
         }
     }
 
@@ -108,7 +112,9 @@ struct RuleTestCheck {
                 fail(pair.0, "a \(what) must be a mapping")
                 continue
             }
-            for entry in entries where entry.name != "at" { check(entry, "\(what) \(index + 1)", pair.1) }
+            for entry in entries where entry.name != "at" && entry.name != SeenPayloads.formatKey {
+                check(entry, of: pair.0, "\(what) \(index + 1)", pair.1)
+            }
             if let at = pair.0["at"] { check(at: at, "\(what) \(index + 1)", .nanoseconds(times[index] - seen.start)) }
         }
     }
@@ -120,8 +126,8 @@ struct RuleTestCheck {
         if wanted != actual { fail(node, "\(what) occurred at \(Units.show(actual)), expected \(Units.show(wanted))") }
     }
 
-    /// Values that are JSON text compare as JSON when the test wants a mapping or a list.
-    private mutating func check(_ entry: YAMLEntry, _ what: String, _ effect: StoredValue) {
+    /// Bodies and payloads are decoded when the test wants a mapping or a list.
+    private mutating func check(_ entry: YAMLEntry, of wanted: YAMLNode, _ what: String, _ effect: StoredValue) {
         guard case .object(let members) = effect else { return }
         let name = entry.name == "file" ? "action" : entry.name
         guard let member = members.first(where: { $0.key.elementsEqual(name.utf8) }) else {
@@ -132,12 +138,10 @@ struct RuleTestCheck {
             return
         }
         var actual = member.value
-        let isJSON = Self.jsonMembers.contains(name)
-        if isJSON, entry.value.kind != .scalar || name == "json", case .string(let bytes) = actual {
-            guard let decoded = Self.decoded(bytes) else {
-                return fail(entry.value, "\(what).\(name) is not JSON: \(ValueMatcher.show(actual))")
-            }
-            actual = decoded
+        if Self.jsonMembers.contains(name), case .string(let bytes) = actual {
+            do throws(SeenPayloads.Unreadable) {
+                actual = try seen.payloads.value(of: bytes, in: effect, for: entry, of: wanted, path: "\(what).\(name)")
+            } catch { return found.append(error.problem) }
         }
         if name == "parameters" { actual = Self.typed(parameters: actual, like: entry.value) }
         let matcher = ValueMatcher(allowsMore: ["headers", "json", "user_properties"].contains(name))

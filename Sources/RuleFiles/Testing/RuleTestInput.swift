@@ -5,12 +5,14 @@ import RuleEngine
 enum RuleTestInput {
     /// Short forms that are no columns.
     private static let extras = ["event", "at", "restart", "forget", "retain", "dup", "user_properties"]
+    static let defaultTopic = "t"
 
     /// - Parameters:
     ///   - defaults: columns that the event has are taken from them.
     ///   - rule: if it reads a source and no topic, an input without `event` is that source's message.
     static func read(
-        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, of rule: CompiledRule?, _ context: inout ReadContext
+        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, of rule: CompiledRule?, typed: TypedTopics,
+        _ context: inout ReadContext
     ) -> RuleTestCase.Input? {
         let node = own.merged(over: defaults)
         guard let entries = node.entries else {
@@ -28,6 +30,7 @@ enum RuleTestInput {
         let before = context.errorCount
         let named = node["event"]?.text?.wholeMatch(of: /\$bridges\/(.*)/).map { String($0.1) }
         var columns = fixedColumns(of: event, now + at, source: named ?? source)
+        if event == .messagePublish, let topic = typed.sampleTopic { columns["topic"] = text(topic) }
         for entry in entries where !extras.contains(entry.name) && !entry.name.hasPrefix("x-") {
             guard event.columns.contains(entry.name) else {
                 let isOfOthers =
@@ -38,9 +41,11 @@ enum RuleTestInput {
                     entry.key.problem(.unknownKey, "\(event.rawValue) has no column \"\(entry.name)\"", hint: hint))
                 continue
             }
-            columns[entry.name] =
-                entry.name == "payload"
-                ? payload(entry.value, &context) : value(entry.value, isWord: isWord(entry.name, of: event))
+            columns[entry.name] = value(entry.value, isWord: isWord(entry.name, of: event))
+        }
+        if let written = node["payload"], event.columns.contains("payload") {
+            let format = typed.format(of: columns)
+            columns["payload"] = payload(written, as: format, &context)
         }
         addExtras(node, &columns, &context)
         guard context.errorCount == before else { return nil }
@@ -107,7 +112,7 @@ enum RuleTestInput {
             "id": text("0005F0E0A0B0C0D0E0F0A1B2C3D4E5F6"), "clientid": text("test"), "username": .undefined,
             "payload": text(""),
             "peerhost": text("127.0.0.1"), "peername": text("127.0.0.1:50000"), "sockname": text("127.0.0.1:1883"),
-            "topic": text("t"), "qos": .integer(0),
+            "topic": text(defaultTopic), "qos": .integer(0),
             "flags": .object(members(["dup": .boolean(false), "retain": .boolean(false)])),
             "pub_props": noProperties, "client_attrs": .object([]),
             "publish_received_at": milliseconds, "connected_at": milliseconds, "disconnected_at": milliseconds,
@@ -170,20 +175,19 @@ enum RuleTestInput {
         }
     }
 
-    /// Text as it is; `{hex: …}` and `{base64: …}` give bytes; other mappings and lists become JSON text.
-    private static func payload(_ node: YAMLNode, _ context: inout ReadContext) -> StoredValue {
-        if let text = node.text { return Self.text(text) }
-        if let entries = node.entries, entries.count == 1, let encoded = entries[0].value.text {
-            let bytes: [UInt8]?
-            switch entries[0].name {
-            case "hex": bytes = ByteText.hex(encoded)
-            case "base64": bytes = ByteText.base64(encoded)
-            default: return Self.text(node.json)
+    /// `{hex: …}` and `{base64: …}` give bytes. Without a format, text stays as it is and other nodes become JSON text.
+    private static func payload(_ node: YAMLNode, as format: WrittenPayload?, _ context: inout ReadContext)
+        -> StoredValue
+    {
+        if let encoding = ByteText.encoding(of: node), let digits = node[encoding] {
+            if let bytes = ByteText.bytes(digits.text ?? "", encoding: encoding) { return .string(bytes) }
+            context.report(digits.problem(.badValue, "this is not valid \(encoding)"))
+        } else if let format {
+            do throws(WrittenPayload.Misfit) { return .string(try format.bytes(of: node)) } catch {
+                context.report(error.problem(in: node))
             }
-            if let bytes { return .string(bytes) }
-            context.report(entries[0].value.problem(.badValue, "this is not valid \(entries[0].name)"))
         }
-        return text(node.json)
+        return text(node.text ?? node.json)
     }
 
     static func value(_ node: YAMLNode, isWord: Bool = false) -> StoredValue {
@@ -203,57 +207,11 @@ enum RuleTestInput {
         }
     }
 
-    private static func members(_ values: [String: StoredValue]) -> [StoredMember] {
+    static func members(_ values: [String: StoredValue]) -> [StoredMember] {
         values.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }
 
     private static func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }
     private static func word(_ text: String) -> StoredValue { .atom(Array(text.utf8)) }
-}
-
-/// Bytes written as text.
-enum ByteText {
-    /// White space between digits is skipped; nil for other characters or an odd count.
-    static func hex(_ text: String) -> [UInt8]? {
-        var result: [UInt8] = []
-        var high: UInt8?
-        for character in text where character != " " && character != "\n" {
-            guard let value = character.hexDigitValue, character.isASCII else { return nil }
-            if let first = high {
-                result.append(first << 4 | UInt8(value))
-                high = nil
-            } else {
-                high = UInt8(value)
-            }
-        }
-        return high == nil ? result : nil
-    }
-
-    /// The standard alphabet, padding optional; nil for anything else. [RFC 4648 §4]
-    static func base64(_ text: String) -> [UInt8]? {
-        var result: [UInt8] = []
-        var bits: UInt32 = 0
-        var count = 0
-        var digits = text.utf8.filter { $0 != 0x20 && $0 != 0x0A }
-        while digits.last == UInt8(ascii: "=") { digits.removeLast() }
-        for byte in digits {
-            let value: UInt8
-            switch byte {
-            case 0x41...0x5A: value = byte - 0x41
-            case 0x61...0x7A: value = byte - 0x61 + 26
-            case 0x30...0x39: value = byte - 0x30 + 52
-            case UInt8(ascii: "+"): value = 62
-            case UInt8(ascii: "/"): value = 63
-            default: return nil
-            }
-            bits = bits << 6 | UInt32(value)
-            count += 6
-            if count >= 8 {
-                count -= 8
-                result.append(UInt8(truncatingIfNeeded: bits >> UInt32(count)))
-            }
-        }
-        return count < 6 ? result : nil
-    }
 }

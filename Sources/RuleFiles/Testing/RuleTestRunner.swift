@@ -129,8 +129,10 @@ package struct RuleTestRunner {
         var context = ReadContext(path: ["rules", rule, "tests", "\(number)"])
         let rules = rules(RuleTestFields.environment(of: node, defaults: defaults))
         let definition = rules.definition.rule(rule)
+        let typed = definition.map { TypedTopics($0.compiled) } ?? TypedTopics.none
         guard
-            let test = RuleTestFields.read(node, number: number, of: definition?.compiled, defaults: defaults, &context)
+            let test = RuleTestFields.read(
+                node, number: number, of: definition?.compiled, defaults: defaults, typed: typed, &context)
         else {
             return (context.problems, nil, nil)
         }

@@ -9,6 +9,7 @@ struct RuleTrial {
     private let rules: LoadedRules
     private let test: RuleTestCase
     private let offline: OfflineRun
+    private let checks: OfflineChecks
 
     /// - Parameter compiled: the definition's statement; it may count the branches it takes.
     init(
@@ -21,10 +22,11 @@ struct RuleTrial {
         offline = OfflineRun(
             compiled, state: definition.state, filters: definition.gate,
             in: EvaluationContext(node: nodeName, random: RandomSource(seed: 1)))
+        checks = OfflineChecks(compiled, rules.definition.validations, beside: offline.context)
     }
 
     func run() -> RuleTrialResult {
-        var seen = RuleTrialResult(start: test.now)
+        var seen = RuleTrialResult(start: test.now, payloads: payloads)
         func receive(_ output: OfflineRun.Output, _ event: any EventColumns) {
             let renderer = RuleTrialRenderer(
                 definition: definition, rules: rules, context: offline.context, event: event, response: test.response)
@@ -48,7 +50,14 @@ struct RuleTrial {
             case nil:
                 let rows = seen.rows.count
                 let columns = input.columns + sparkplugColumns(of: input, &births)
-                if listens(to: input) { offline.feed(DictionaryEvent(columns), receive) }
+                if listens(to: input) {
+                    let event = DictionaryEvent(columns)
+                    if let refusal = checks.refusal(of: event, input.event) {
+                        seen.errors.append(.rejected(name: OfflineChecks.errorName, reason: refusal))
+                    } else {
+                        offline.feed(event, receive)
+                    }
+                }
                 seen.passes.append(seen.rows.count > rows)
             }
         }
@@ -68,6 +77,16 @@ struct RuleTrial {
             topic.withUnsafeBytes(definition.compiled.options.resources.payloads.declaration)?.format == .sparkplug
         else { return [] }
         return [(Column.sparkplugMetrics.name, definitions)]
+    }
+
+    private var payloads: SeenPayloads {
+        var payloads = SeenPayloads(catalog: definition.compiled.options.resources.payloads)
+        let typed = TypedTopics(definition.compiled)
+        for input in test.inputs {
+            let columns = Dictionary(input.columns.map { ($0.name, $0.value) }) { $1 }
+            if case .string(let bytes)? = columns["payload"] { payloads.inputs[bytes] = typed.format(of: columns) }
+        }
+        return payloads
     }
 
     /// - Returns: why `sluice ctl rules forget` would fail.
@@ -150,6 +169,7 @@ struct RuleTrialResult {
 
     /// When the test began.
     var start: Int64 = 0
+    var payloads = SeenPayloads()
     /// The test has ended with its last input, although the rule has windows or timers.
     var needsUntil = false
     /// The `forget` entries that had no effect.

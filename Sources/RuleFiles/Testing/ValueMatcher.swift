@@ -13,6 +13,11 @@ struct ValueMatcher {
         if let operators = Self.matchers(wanted) {
             return operators.lazy.compactMap { matcher($0, actual, path) }.first
         }
+        if case .string(let bytes) = actual, let encoding = ByteText.encoding(of: wanted) {
+            if ByteText.bytes(wanted.entries?.first?.value.text ?? "", encoding: encoding) == bytes { return nil }
+            let shown = encoding == "hex" ? ByteText.hexDigits(bytes) : ByteEncodings.base64(bytes)
+            return (wanted, "\(path) is \(Self.cut(shown)) in \(encoding), expected \(Self.cut(wanted.json))")
+        }
         switch wanted.content {
         case .mapping(let entries): return object(entries, wanted, actual, path)
         case .sequence(let items): return list(items, wanted, actual, path)

@@ -9,10 +9,16 @@ package struct ArchiveRun {
         package let text: String
     }
 
-    /// What it came to so far. messages = unmatched + passed + not selected + failed.
+    /// What it came to so far. messages = refused + unmatched + passed + not selected + failed.
     package struct Summary: Sendable {
         /// Lines that are events.
         package fileprivate(set) var messages = 0
+        /// Those that a declaration or a validation would stop. The rule does not see them.
+        package fileprivate(set) var refused = 0
+        /// Those that were not checked, because the archive has not stored all of them.
+        package fileprivate(set) var redacted = 0
+        /// One for each declaration and validation, also if no message had its topics.
+        package fileprivate(set) var checks: [CheckTally] = []
         /// Those that FROM takes.
         package fileprivate(set) var matched = 0
         /// Those that gave a row, or that a stateful rule's statement selected.
@@ -36,6 +42,7 @@ package struct ArchiveRun {
 
     private let tried: TriedRule
     private let offline: OfflineRun
+    private let checks: OfflineChecks
     private let now: Int64
     private let event = ArchivedEvent()
     private let arena = Arena()
@@ -50,7 +57,9 @@ package struct ArchiveRun {
     package init(_ tried: TriedRule, nowNanoseconds: Int64) {
         self.tried = tried
         offline = tried.start(in: tried.makeContext(nowNanoseconds))
+        checks = OfflineChecks(tried.rule, tried.validations, beside: offline.context)
         now = nowNanoseconds
+        summary.checks = checks.all.map { CheckTally($0.id, onInvalid: $0.onInvalid) }
     }
 
     /// Reads a file to its end, and adds to the summary.
@@ -106,6 +115,7 @@ package struct ArchiveRun {
             guard !text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }) else { return }
             arena.reset()
             try event.read(text, in: arena)
+            try event.encodePayload(by: tried.rule.options.resources.payloads, in: arena)
             evaluate()
         } catch {
             summary.badLines += 1
@@ -129,7 +139,9 @@ package struct ArchiveRun {
             }
             if isGap { summary.gaps += 1 }
         }
-        guard tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else { return }
+        guard passesChecks(), tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
+            return
+        }
         summary.matched += 1
         let before = (summary: summary, bytes: output.count)
         let isSelected = offline.feed(event) { output, _ in receive(output) }
@@ -141,6 +153,23 @@ package struct ArchiveRun {
             summary.rows = before.summary.rows
             summary.failed = before.summary.failed + 1
         }
+    }
+
+    /// Each check counts the message, also if an earlier one has refused it.
+    private mutating func passesChecks() -> Bool {
+        let verdicts = checks.verdicts(on: event, event.kind)
+        guard !verdicts.isEmpty else { return true }
+        guard !event.isRedacted else {
+            summary.redacted += 1
+            return true
+        }
+        for verdict in verdicts {
+            guard let index = summary.checks.firstIndex(where: { $0.id == verdict.id }) else { continue }
+            summary.checks[index].count(verdict.fault, file: file, line: line)
+        }
+        guard verdicts.contains(where: \.refuses) else { return true }
+        summary.refused += 1
+        return false
     }
 
     /// - Returns: an alarm's `since` in nanoseconds; nil unless this is its first `firing` row.
@@ -155,7 +184,9 @@ package struct ArchiveRun {
     private mutating func receive(_ result: OfflineRun.Output) {
         let before = output.count
         do throws(EvaluationError) {
-            try JSON.append(try result.row, to: output, limit: EvaluationLimits.maxRowBytes)
+            try JSON.append(
+                try result.row, to: output, keepsBytes: offline.context.arena.keepsBytes,
+                limit: EvaluationLimits.maxRowBytes)
             output.append(UInt8(ascii: "\n"))
             summary.rows += 1
             if firingSince(result) != nil { summary.fired += 1 }

@@ -16,9 +16,12 @@ package final class ArchivedEvent: EventColumns {
     private var last: [(key: [UInt8], column: Column)] = []
     private var known: [[UInt8]: Column] = [:]
     private let scratch = OutputBuffer()
+    /// The line's payload, if that is an object or an array.
+    private var structure: Value?
 
     private static let encoding = Column("payload_encoding")
     private static let (detail, retain, reason) = (Column("detail"), Column("retain"), Column("reason"))
+    private static let redacted = Column("redacted")
     private static let reasonColumns: [EventName: Column] = [
         .clientConnack: Column("reason_code"), .clientCheckAuthnComplete: Column("reason_code"),
         .clientCheckAuthzComplete: Column("result"),
@@ -60,12 +63,15 @@ package final class ArchivedEvent: EventColumns {
         values.removeAll(keepingCapacity: true)
         (kind, timestamp, topic) = (.messagePublish, nil, Bytes(start: nil, count: 0))
         source = nil
+        structure = nil
         var hasEvent = false
         for (index, member) in root.members.enumerated() {
             guard let column = column(member.key, index) else { continue }
             var value = member.value
             switch column {
-            case .payload: value = value.kind == .null ? .undefined : try payload(value, arena)
+            case .payload:
+                if value.kind == .object || value.kind == .array { structure = value }
+                value = value.kind == .null ? .undefined : try payload(value, arena)
             case .event:
                 try readKind(value)
                 value = .atom(value.bytes)
@@ -85,6 +91,19 @@ package final class ArchivedEvent: EventColumns {
             values.append(.atom("message.publish"))
         }
         guard kind != .messagePublish || !topic.isEmpty else { throw BadLine(reason: "it has no topic") }
+    }
+
+    /// Whether the archive has removed a part of the message.
+    var isRedacted: Bool { present.firstIndex(of: Self.redacted).map { values[$0].isTrue } ?? false }
+
+    /// Gives a payload that the line has decoded the binary format of its topic, if that has one.
+    func encodePayload(by catalog: PayloadCatalog, in arena: Arena) throws(BadLine) {
+        guard let structure, !catalog.declarations.isEmpty, let codec = catalog.declaration(for: topic)?.codec,
+            let place = present.firstIndex(of: .payload)
+        else { return }
+        do throws(EvaluationError) { values[place] = try codec.encoded(structure, in: arena) } catch {
+            throw BadLine(reason: "its payload does not fit the topic's format: \(PayloadFault(error))")
+        }
     }
 
     /// Lines of a file have mostly the same members.

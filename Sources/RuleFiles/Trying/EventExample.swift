@@ -6,7 +6,7 @@ package import RuleEngine
 package enum EventExample {
     /// The columns that have a value, without `event`.
     package static func columns(of event: EventName, nowNanoseconds: Int64) -> [String: JSONValue] {
-        var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds).compactMapValues(json)
+        var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds).compactMapValues { json($0) }
         let samples: [String: JSONValue] = [
             "clientid": "c_emqx", "username": "u_emqx", "topic": "t/a", "qos": 1, "payload": #"{"msg":"hello"}"#,
         ]
@@ -18,22 +18,29 @@ package enum EventExample {
     /// The `input` of an inline test: the columns that differ from those that a test has by default.
     static func testInput(_ input: TryRequest.Resolved, nowNanoseconds: Int64) -> JSONValue {
         let defaults = RuleTestInput.fixedColumns(of: input.event, nowNanoseconds)
-        var columns = input.columns.filter { defaults[$0.key] != $0.value }.compactMapValues(json)
+        var columns = input.columns.filter { defaults[$0.key] != $0.value }.compactMapValues { json($0) }
         if case .string(let payload)? = input.columns["payload"] {
-            columns["payload"] =
-                String(validating: payload, as: UTF8.self).map(JSONValue.string)
-                ?? ["hex": .string(payload.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())]
+            columns["payload"] = written(payload, as: input.format)
         }
         columns["event"] = input.event == .messagePublish ? nil : .string(input.event.rawValue)
         return .object(columns)
     }
 
+    private static func written(_ payload: [UInt8], as format: WrittenPayload?) -> JSONValue {
+        let bytes: JSONValue = ["hex": .string(ByteText.hexDigits(payload))]
+        guard let format else { return String(validating: payload, as: UTF8.self).map(JSONValue.string) ?? bytes }
+        guard let value = try? format.value(of: payload), case .object = value else { return bytes }
+        return json(value) ?? bytes
+    }
+
     /// Nil for a value that is undefined or has no JSON form.
-    private static func json(_ value: StoredValue) -> JSONValue? {
+    static func json(_ value: StoredValue, keepsBytes: Bool = false) -> JSONValue? {
         guard value != .undefined else { return nil }
         let (arena, output) = (Arena(), OutputBuffer())
         return withExtendedLifetime(arena) {
-            do throws(EvaluationError) { try JSON.append(value.value(in: arena), to: output) } catch { return nil }
+            do throws(EvaluationError) {
+                try JSON.append(value.value(in: arena), to: output, keepsBytes: keepsBytes)
+            } catch { return nil }
             return JSONValue(Array(output.bytes))
         }
     }

@@ -16,7 +16,8 @@ package enum PreviewFile {
             variables.append("SECRET_\(prefix)_\(variables.count + 1)")
             return "${env:\(variables[variables.count - 1])}"
         }
-        guard document.kind == .rule, let preview else { return text(document, test: nil) }
+        // The file lacks the checks, so a test of a refused message cannot be verified.
+        guard document.kind == .rule, let preview, !preview.hasRefusal else { return text(document, test: nil) }
         // The actions may be defined elsewhere, and do not change the rows.
         var bare = document
         (bare.value["actions"], bare.value["on_error"]) = (nil, nil)

@@ -14,6 +14,16 @@ package struct RulePreview {
         package let body: [UInt8]?
     }
 
+    package struct Message {
+        package let topic: [UInt8]
+        /// Decoded to JSON if it has a `format`.
+        package fileprivate(set) var payload: [UInt8]
+        /// The binary format or the protobuf message type of its topic; nil if there is none, or if the payload is not in it.
+        package fileprivate(set) var format: String?
+        package let qos: Int
+        package let retain: Bool
+    }
+
     package static let maxItems = 100
 
     /// One JSON text per row.
@@ -25,11 +35,13 @@ package struct RulePreview {
     package private(set) var message: String?
     /// Rendered from masked templates, like `lines`.
     package private(set) var requests: [Request] = []
-    package private(set) var published: [(topic: [UInt8], payload: [UInt8], qos: Int, retain: Bool)] = []
+    package private(set) var published: [Message] = []
     package private(set) var lines: [(action: String, path: String, text: [UInt8])] = []
     package private(set) var unrendered: [(action: String, reason: String)] = []
     /// The name of the error that the statement raised.
     private(set) var errorName: String?
+    /// Whether a declaration or a validation has stopped one of the events.
+    private(set) var hasRefusal = false
     /// With nanoseconds since 1970, like the next.
     let inputs: [(time: Int64, event: TryRequest.Resolved)]
     /// When the last window has closed or the last alarm has fired; nil for a rule without timers.
@@ -65,6 +77,12 @@ package struct RulePreview {
         for (time, input) in inputs {
             offline.advance(to: time) { take($0, $1, draft, context, &seen) }
             guard input.topic.withUnsafeBytes({ statement.rule.listens(to: input.event, topic: $0) }) else { continue }
+            if let refusal = statement.refusal(of: input, at: time) {
+                reason = TriedRule.Reason.refused.rawValue
+                message = refusal
+                hasRefusal = true
+                continue
+            }
             offline.feed(DictionaryEvent(input.columns.map { ($0.key, $0.value) })) {
                 take($0, $1, draft, context, &seen)
             }
@@ -124,7 +142,16 @@ package struct RulePreview {
                 action: name($0.action), method: $0.method, url: TemplateMask.shown(url: $0.url),
                 headers: $0.headers.map { hidden(($0.name, $0.value)) }, body: $0.body)
         }
-        published = seen.messages.prefix(Self.maxItems).map { ($0.topic, $0.payload, $0.qos, $0.retain) }
+        let typed = TypedTopics(draft.rule.compiled)
+        published = seen.messages.prefix(Self.maxItems).map { sent in
+            var message = Message(topic: sent.topic, payload: sent.payload, qos: sent.qos, retain: sent.retain)
+            guard let format = typed.format(ofTopic: sent.topic), let value = try? format.value(of: sent.payload),
+                let json = EventExample.json(value, keepsBytes: true)
+            else { return message }
+            message.payload = Array(json.text.utf8)
+            message.format = format.name
+            return message
+        }
         lines = seen.lines.prefix(Self.maxItems).map { (name($0.action), $0.path, $0.text) }
         unrendered = seen.unrendered.prefix(Self.maxItems).map { (name($0.action), $0.reason) }
     }

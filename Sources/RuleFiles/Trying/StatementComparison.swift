@@ -75,7 +75,7 @@ extension Value {
     /// A row as JSON. A binary payload is written in Base64.
     func json(in arena: Arena) throws(EvaluationError) -> String {
         let output = OutputBuffer()
-        do throws(EvaluationError) { try JSON.append(self, to: output, limit: arena.limit) } catch {
+        do throws(EvaluationError) { try arena.appendJSON(self, to: output) } catch {
             let templates = TemplateContext(arena: arena)
             templates.payloadEncoding = .auto
             output.removeAll()

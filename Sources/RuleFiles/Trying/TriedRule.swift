@@ -8,6 +8,8 @@ package struct TriedRule {
     private let environment: [String: String]
     /// Set for a rule of a file.
     private var definition: RuleDefinition?
+    /// Beside the declarations, which the rule has.
+    private(set) var validations: [PayloadValidation] = []
 
     /// Whether its rows depend on the order of the events.
     package var isStateful: Bool {
@@ -43,7 +45,8 @@ package struct TriedRule {
 
     /// - Returns: nil in place of the rule when a finding is an error.
     package static func compile(
-        _ sql: String, environment: [String: String] = [:], resources: RuleResources = RuleResources()
+        _ sql: String, environment: [String: String] = [:], resources: RuleResources = RuleResources(),
+        validations: [PayloadValidation] = []
     ) -> (rule: TriedRule?, findings: [Finding]) {
         let (compiled, diagnostics) = CompiledRule.compile(
             sql: sql, id: "try", options: CompileOptions(resources: resources))
@@ -56,7 +59,13 @@ package struct TriedRule {
                 utf16Span: offset(diagnostic.span.lowerBound)..<offset(diagnostic.span.upperBound),
                 picture: diagnostic.rendered(in: sql))
         }
-        return (compiled.map { TriedRule(rule: $0, environment: environment) }, findings)
+        return (compiled.map { TriedRule(rule: $0, environment: environment, validations: validations) }, findings)
+    }
+
+    package func checked(by validations: [PayloadValidation]) -> TriedRule {
+        var checked = self
+        checked.validations = validations
+        return checked
     }
 
     package enum Outcome: Sendable {
@@ -72,6 +81,8 @@ package struct TriedRule {
         case from, condition = "where", inCase = "incase", foreach
         /// The rule's state has taken it.
         case state
+        /// A declaration or a validation has stopped it.
+        case refused
     }
 
     /// Evaluates the statement for one event. The clock then runs on, until its window closes or its alarm fires.
@@ -80,6 +91,7 @@ package struct TriedRule {
         guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }) else {
             return .noRow(.from, notListening(input))
         }
+        if let refusal = refusal(of: input, at: request.nowNanoseconds) { return .noRow(.refused, refusal) }
         // Compiled anew so that it counts its branches: they tell why there is no row.
         let coverage = RuleCoverage()
         let offline = start(rule.watched(by: coverage), in: makeContext(request.nowNanoseconds), hasFilters: false)
@@ -89,7 +101,9 @@ package struct TriedRule {
         func receive(_ output: OfflineRun.Output, _: any EventColumns) {
             do throws(EvaluationError) {
                 text.removeAll()
-                try JSON.append(try output.row, to: text, limit: EvaluationLimits.maxRowBytes)
+                try JSON.append(
+                    try output.row, to: text, keepsBytes: offline.context.arena.keepsBytes,
+                    limit: EvaluationLimits.maxRowBytes)
                 rows.append(text.description)
             } catch { failure = failure ?? failed(error, input, coverage.failure) }
         }
@@ -101,6 +115,11 @@ package struct TriedRule {
         return isSelected
             ? .noRow(.state, "the rule's state accepted the message, but produces no row for this message alone")
             : noRow(coverage)
+    }
+
+    /// Why the broker would show the event to no rule.
+    func refusal(of input: TryRequest.Resolved, at nanoseconds: Int64) -> String? {
+        OfflineChecks(rule, validations, beside: makeContext(nanoseconds)).refusal(of: event(input), input.event)
     }
 
     /// - Parameter hasFilters: false leaves out those of a rule without state.
@@ -130,7 +149,9 @@ package struct TriedRule {
     /// The median time of one evaluation, its rows' JSON included; measured for 20 ms at most, with state of its own.
     package func nanoseconds(_ request: TryRequest) throws(TryRequest.Mistake) -> Int? {
         let input = try request.resolved(for: rule)
-        guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }) else { return nil }
+        guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }),
+            refusal(of: input, at: request.nowNanoseconds) == nil
+        else { return nil }
         let (context, rows, output) = (makeContext(request.nowNanoseconds), RowList(), OutputBuffer())
         let event = event(input)
         let start = ContinuousClock.now
@@ -197,8 +218,14 @@ package struct TriedRule {
             let end = rule.text(0..<span.upperBound).utf8.count
             return Diagnostic.picture(of: start..<end, in: rule.text(0..<rule.sql.utf8.count))
         }
-        if case .decodeJSON(let offset) = error, case .string(let payload)? = input.columns["payload"] {
-            picture = PayloadPicture.text(payload, at: offset)
+        if case .string(let payload)? = input.columns["payload"] {
+            if case .decodeJSON(let offset) = error { picture = PayloadPicture.text(payload, at: offset) }
+            // A function may have decoded other bytes.
+            if case .decodePayload(let fault) = error, let offset = fault.offset, let format = input.format,
+                (try? format.value(of: payload)) == nil
+            {
+                picture = PayloadPicture.hex(payload, at: offset)
+            }
         }
         return .failed(name: error.name, explanation: error.explanation, picture: picture)
     }
@@ -207,19 +234,5 @@ package struct TriedRule {
 extension TriedRule {
     package init(_ definition: RuleDefinition, environment: [String: String] = [:]) {
         self.init(rule: definition.compiled, environment: environment, definition: definition)
-    }
-}
-
-/// Shows a place in a payload, which may be any bytes.
-enum PayloadPicture {
-    /// Two lines: the bytes around the place, others than printable ASCII as dots, and a caret below it.
-    static func text(_ payload: [UInt8], at offset: Int) -> String {
-        let offset = min(max(offset, 0), payload.count)
-        let start = max(0, offset - 40)
-        let end = min(payload.count, offset + 30)
-        let shown = payload[start..<end].map { (0x20...0x7E).contains($0) ? Character(Unicode.Scalar($0)) : "." }
-        let (head, tail) = (start > 0 ? "…" : "", end < payload.count ? "…" : "")
-        return "  \(head)\(String(shown))\(tail)\n  " + String(repeating: " ", count: offset - start + head.count)
-            + "^\n"
     }
 }

@@ -7,7 +7,12 @@ package struct TryRequest: Sendable {
     package var event: String?
     /// Nil means one that the statement's FROM takes.
     package var topic: String?
+    /// On a topic with a binary format, JSON or a YAML mapping is encoded.
     package var payload: [UInt8]?
+    /// Whether `payload` has the message's bytes, whatever they look like.
+    package var isPayloadRaw = false
+    /// In place of a missing payload. On a topic with a binary format, an empty object takes its place.
+    package var examplePayload: [UInt8]?
     package var clientID: String?
     package var username: String?
     package var qos: Int?
@@ -28,6 +33,8 @@ package struct TryRequest: Sendable {
     struct Resolved {
         let event: EventName
         let columns: [String: StoredValue]
+        /// Nil unless the payload has a binary format.
+        let format: WrittenPayload?
 
         var topic: [UInt8] {
             if case .string(let topic)? = columns["topic"] { topic } else { [] }
@@ -37,7 +44,10 @@ package struct TryRequest: Sendable {
     func resolved(for rule: CompiledRule) throws(Mistake) -> Resolved {
         let event = try eventName(rule)
         var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds, source: rule.sources.first)
-        if event.columns.contains("topic"), let topic = Self.topic(rule) { columns["topic"] = Self.text(topic) }
+        let typed = TypedTopics(rule)
+        if event.columns.contains("topic"), let topic = typed.sampleTopic ?? Self.topic(rule) {
+            columns["topic"] = Self.text(topic)
+        }
         if let topic, topic.isEmpty || topic.contains(where: { $0 == "+" || $0 == "#" }) {
             throw Mistake(description: "--topic: a message's topic must not be empty or have wildcards")
         }
@@ -62,7 +72,23 @@ package struct TryRequest: Sendable {
             let (column, value) = try Self.setting(setting, event)
             columns[column] = value
         }
-        return Resolved(event: event, columns: columns)
+        let format = typed.format(of: columns)
+        if case .string(let written)? = columns["payload"] {
+            columns["payload"] = .string(try bytes(ofPayload: written, as: format))
+        }
+        return Resolved(event: event, columns: columns, format: format)
+    }
+
+    private func bytes(ofPayload written: [UInt8], as format: WrittenPayload?) throws(Mistake) -> [UInt8] {
+        if let examplePayload, payload == nil, !settings.contains(where: { $0.hasPrefix("payload=") }) {
+            guard let format else { return examplePayload }
+            // A message with required fields has no empty form; the rule then reports what is missing.
+            return (try? format.bytes(of: StoredValue.object([]))) ?? []
+        }
+        guard let format, !isPayloadRaw else { return written }
+        do throws(WrittenPayload.Misfit) { return try format.bytes(ofText: written) } catch {
+            throw Mistake(description: "--payload: \(error.message)")
+        }
     }
 
     private func eventName(_ rule: CompiledRule) throws(Mistake) -> EventName {

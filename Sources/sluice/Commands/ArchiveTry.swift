@@ -119,13 +119,37 @@ struct ArchiveTry {
             text += "\nnote: it fired in \(gaps) of the archive; if the broker was down then, it would not have fired"
         }
         if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
+        return text + checks(summary)
+    }
+
+    /// Empty without declarations and validations.
+    private func checks(_ summary: ArchiveRun.Summary) -> String {
+        guard !summary.checks.isEmpty else { return "" }
+        var text = "\n\(summary.refused) of \(summary.messages) messages would be refused"
+        for check in summary.checks {
+            let fate = check.onInvalid == .pass ? "published anyway" : "refused"
+            let counts = "\(check.invalid) of \(check.checked) invalid" + (check.invalid > 0 ? ", \(fate)" : "")
+            text += "\n  \(check.id): \(check.checked > 0 ? counts : "no message was checked")"
+            for fault in check.firstFaults { text += "\n    \(fault.file):\(fault.line): \(fault.text)" }
+        }
+        if summary.redacted > 0 { text += "\nnote: \(summary.redacted) redacted messages were not checked" }
         return text
     }
 
+    private func object(_ failure: ArchiveRun.Failure) -> JSONValue {
+        .object(["file": .string(failure.file), "line": .integer(failure.line), "text": .string(failure.text)])
+    }
+
+    private func object(ofCheck check: CheckTally) -> JSONValue {
+        .object([
+            "id": .string(check.id), "on_invalid": .string(check.onInvalid.rawValue),
+            "checked": .integer(check.checked), "invalid": .integer(check.invalid),
+            "first_faults": .array(check.firstFaults.map { object($0) }),
+        ])
+    }
+
     private func jsonSummary(_ summary: ArchiveRun.Summary, _ failure: String?) -> String {
-        let first = summary.firstFailure.map {
-            JSONValue.object(["file": .string($0.file), "line": .integer($0.line), "text": .string($0.text)])
-        }
+        let first = summary.firstFailure.map { object($0) }
         var report = JSONValue.object([
             "messages": .integer(summary.messages), "matched": .integer(summary.matched),
             "passed": .integer(summary.passed), "rows": .integer(summary.rows),
@@ -134,6 +158,11 @@ struct ArchiveTry {
             "read_error": failure.map { .string($0) } ?? .null,
         ])
         if rule.hasAlarm { report["fired"] = .integer(summary.fired) }
+        if !summary.checks.isEmpty {
+            report["refused"] = .integer(summary.refused)
+            report["redacted"] = .integer(summary.redacted)
+            report["checks"] = .array(summary.checks.map { object(ofCheck: $0) })
+        }
         return report.text
     }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ConfigSchema
 import RowQueue
+import RuleEngine
 import RuleFiles
 
 extension Rules {
@@ -13,8 +14,10 @@ extension Rules {
                 Exit codes: 0 done, 1 problems, 4 there is no such rule.
                 """)
 
+        private static let defaultPaths = ["rules"]
+
         @Argument(help: "The rule's id, or a statement.") var rule: String?
-        @Option(name: .long, help: "Rule files and directories.") var from: [String] = ["rules"]
+        @Option(name: .long, help: "Rule files and directories.") var from: [String] = Explain.defaultPaths
         @Option(help: "The statement, if it could be mistaken for a rule id.") var sql: String?
         @Option(help: "A file with the sample event, in the format of an inline test's input (YAML or JSON).")
         var sample: String?
@@ -30,17 +33,18 @@ extension Rules {
         }
 
         func run() throws {
-            let explanation = try explanation(givenSample())
+            let explanation = try explanation()
             print(json ? try prettyJSON(explanation) : explanation.text, terminator: json ? "\n" : "")
         }
 
-        private func explanation(_ sample: RuleSample?) throws -> RuleExplanation {
+        private func explanation() throws -> RuleExplanation {
             // No id has white space in it.
             guard let sql = sql ?? rule.flatMap({ $0.contains(where: \.isWhitespace) ? $0 : nil }) else {
                 let (rule, loaded) = try find(rule ?? "")
-                return RuleExplanation.of(rule, loaded, sample: sample)
+                return RuleExplanation.of(rule, loaded, sample: try givenSample(for: rule.compiled))
             }
-            let (explanation, findings) = RuleExplanation.of(sql: sql, sample: sample)
+            let (explanation, findings) = try RuleExplanation.of(
+                sql: sql, resources: try resources(), sample: givenSample)
             if !findings.isEmpty { Problems.print(line: findings) }
             guard let explanation else { throw ExitCode(1) }
             return explanation
@@ -48,10 +52,25 @@ extension Rules {
 
         // MARK: the rule
 
+        /// A statement needs no rule files, but reads the typed topics of those that exist.
+        private func resources() throws -> RuleResources {
+            let (sources, problems) = RuleFileFinder.sources(from)
+            if from != Self.defaultPaths { Problems.print(problems) }
+            return try load(sources).definition.resources
+        }
+
+        /// Without a broken declaration, its topics would be explained as JSON.
+        private func load(_ sources: [SourceFile]) throws -> LoadedRules {
+            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            guard !loaded.payloadErrors.isEmpty else { return loaded }
+            Problems.print(loaded.payloadErrors)
+            throw ExitCode(1)
+        }
+
         private func find(_ id: String) throws -> (RuleDefinition, LoadedRules) {
             let (sources, problems) = RuleFileFinder.sources(from)
             Problems.print(problems)
-            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            let loaded = try load(sources)
             if let rule = RuleObjectDocument.ruleIDs(forName: id).lazy.compactMap(loaded.definition.rule).first {
                 return (rule, loaded)
             }
@@ -70,23 +89,24 @@ extension Rules {
 
         // MARK: the sample
 
-        private func givenSample() throws -> RuleSample? {
+        private func givenSample(for rule: CompiledRule) throws -> RuleSample? {
             if let sample {
                 let (sources, problems) = RuleFileFinder.sources([sample])
                 Problems.print(problems)
                 guard let source = sources.first else { throw ExitCode(1) }
-                return try read(source, "the event in \(sample)")
+                return try read(source, "the event in \(sample)", for: rule)
             }
             guard topic != nil || payload != nil else { return nil }
             var columns: [String: String] = [:]
             columns["topic"] = topic
             columns["payload"] = payload
             return try read(
-                SourceFile(name: "command line", text: try prettyJSON(columns)), "the event from the command line")
+                SourceFile(name: "command line", text: try prettyJSON(columns)), "the event from the command line",
+                for: rule)
         }
 
-        private func read(_ source: SourceFile, _ origin: String) throws -> RuleSample {
-            let (sample, problems) = RuleSample.read(source, origin: origin)
+        private func read(_ source: SourceFile, _ origin: String, for rule: CompiledRule) throws -> RuleSample {
+            let (sample, problems) = RuleSample.read(source, origin: origin, for: rule)
             Problems.print(problems)
             guard let sample else { throw ExitCode(1) }
             return sample

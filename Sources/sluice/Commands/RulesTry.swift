@@ -21,12 +21,18 @@ extension Rules {
                 filters: `sluice rules try too-hot --rules rules --from data/archive/flow` shows how often an alarm \
                 would have fired.
 
+                With --rules, a payload in JSON or YAML is encoded in its topic's declared format; {hex: "a0"} gives \
+                the bytes. --from also counts the messages that the files' schemas and validations would refuse.
+
                 Exit codes: 0 rows, 1 a problem in the SQL, 2 usage, 3 no row, 4 an evaluation failed, 5 unreadable \
                 input (with --from: some lines; the others were evaluated).
                 """)
 
         @Argument(help: "The statement, or with --rules the id of a rule.") var sql: String
-        @Option(help: "A rule file or folder with the rule, or with the tables of the statement; may be repeated.")
+        @Option(
+            help:
+                "A rule file or folder with the rule, or with the tables and schemas of the statement; may be repeated."
+        )
         var rules: [String] = []
         @Option(help: "The event, such as client_connected or client.connected.") var event: String?
         @Option(help: "The message's topic.") var topic: String?
@@ -106,19 +112,27 @@ extension Rules {
             let (sources, unreadable) = RuleFileFinder.sources(rules)
             let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
             // Nothing is sent, so an action that lacks its secret here does not matter.
-            let resources = ["table:", "schema:", "payload:"]
-            let broken = loaded.broken.filter {
-                isRuleID ? $0.key == "rule:\(sql)" : resources.contains(where: $0.key.hasPrefix)
-            }
-            let problems = unreadable.filter { $0.severity == .error } + broken.values.joined()
+            let broken = loaded.broken.filter { isRuleID ? $0.key == "rule:\(sql)" : $0.key.hasPrefix("table:") }
+            let payloadErrors = loaded.payloadErrors
+            let errors = payloadErrors.isEmpty ? Array(broken.values.joined()) : payloadErrors
+            let problems = unreadable.filter { $0.severity == .error } + errors
             guard problems.isEmpty else {
                 Problems.print(problems)
                 throw ExitCode(1)
             }
-            guard isRuleID else {
-                return TriedRule.compile(sql, environment: environment, resources: loaded.definition.resources)
+            if !from.isEmpty, !isRuleID || loaded.definition.rule(sql) != nil {
+                // A file that cannot be read may have the schemas that the messages were to be checked against.
+                let ofObjects = Set(loaded.broken.values.joined().map(\.headline))
+                Problems.print(loaded.problems.filter { $0.severity == .error && !ofObjects.contains($0.headline) })
             }
-            if let rule = loaded.definition.rule(sql) { return (TriedRule(rule, environment: environment), []) }
+            let validations = loaded.definition.validations
+            guard isRuleID else {
+                return TriedRule.compile(
+                    sql, environment: environment, resources: loaded.definition.resources, validations: validations)
+            }
+            if let rule = loaded.definition.rule(sql) {
+                return (TriedRule(rule, environment: environment).checked(by: validations), [])
+            }
             Problems.print(loaded.problems.filter { $0.severity == .error })
             let known = loaded.definition.rules.prefix(50).map(\.id).joined(separator: ", ")
             Problems.print(line: "there is no rule \"\(sql)\"; the rules are: \(known)")
@@ -151,7 +165,8 @@ extension Rules {
             case .rows(let rows): for row in rows { print(pretty ? JSONIndentation.indented(row) : row) }
             case .noRow(_, let text): Problems.print(line: "no row: \(text)")
             case .failed(let name, let explanation, let picture):
-                let isMissing = name == "decode_json" && payload == nil && payloadFile == nil
+                let isMissing =
+                    ["decode_json", "decode_payload"].contains(name) && payload == nil && payloadFile == nil
                 Problems.print(
                     line: "failed: \(name): \(explanation)\n"
                         + (isMissing ? "Next: give a payload, --payload '{\"temp\": 30}'" : picture ?? ""))

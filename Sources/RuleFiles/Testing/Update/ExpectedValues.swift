@@ -81,13 +81,13 @@ struct ExpectedValues {
         }
         guard node.kind == .sequence else {
             if effects.count == 1 { return updateEffect(node, effects[0], path) }
-            return replace(node, .array(effects.map(Self.shortened)), path)
+            return replace(node, .array(effects.map(shortened)), path)
         }
         guard isInPlace(node, path) else { return }
         for (index, pair) in zip(wanted, effects).enumerated() {
             updateEffect(pair.0, pair.1, "\(path)[\(index + 1)]")
         }
-        resize(node, wanted, effects.map(Self.shortened), path)
+        resize(node, wanted, effects.map(shortened), path)
     }
 
     private mutating func updateEffect(_ node: YAMLNode, _ effect: StoredValue, _ path: String) {
@@ -95,10 +95,8 @@ struct ExpectedValues {
         for entry in entries {
             let name = entry.name == "file" ? "action" : entry.name
             guard var value = members.first(where: { $0.key.elementsEqual(name.utf8) })?.value else { continue }
-            if RuleTestCheck.jsonMembers.contains(name), entry.value.kind != .scalar || name == "json",
-                case .string(let bytes) = value
-            {
-                value = RuleTestCheck.decoded(bytes) ?? value
+            if RuleTestCheck.jsonMembers.contains(name), case .string(let bytes) = value {
+                value = (try? seen.payloads.value(of: bytes, in: effect, for: entry, of: node, path: path)) ?? value
             }
             if name == "parameters" { value = RuleTestCheck.typed(parameters: value, like: entry.value) }
             update(entry.value, value, "\(path).\(name)", ["headers", "json", "user_properties"].contains(name))
@@ -106,7 +104,7 @@ struct ExpectedValues {
     }
 
     /// An effect without what seldom matters, JSON as such: what a person would write.
-    private static func shortened(_ effect: StoredValue) -> StoredValue {
+    private func shortened(_ effect: StoredValue) -> StoredValue {
         guard case .object(let members) = effect else { return effect }
         let isLine = members.contains { $0.key.elementsEqual("text".utf8) }
         return .object(
@@ -118,18 +116,11 @@ struct ExpectedValues {
                     return nil
                 case ("json", _) where isLine: return nil
                 case ("body", .string(let bytes)), ("payload", .string(let bytes)), ("value", .string(let bytes)):
-                    return StoredMember(key: member.key, value: structure(bytes) ?? member.value)
+                    return StoredMember(
+                        key: member.key, value: seen.payloads.structure(of: bytes, in: effect) ?? member.value)
                 default: return member
                 }
             })
-    }
-
-    private static func structure(_ bytes: [UInt8]) -> StoredValue? {
-        switch RuleTestCheck.decoded(bytes) {
-        case .some(.object(let members)): .object(members)
-        case .some(.array(let elements)): .array(elements)
-        default: nil
-        }
     }
 
     // MARK: Values

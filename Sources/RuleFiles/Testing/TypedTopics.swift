@@ -1,0 +1,43 @@
+import RuleEngine
+
+/// The binary formats of the topics that a rule is tested or tried on.
+struct TypedTopics {
+    static let none = TypedTopics()
+
+    private var catalog = PayloadCatalog.empty
+    /// For a message without a topic: a declared one that FROM matches. Nil if there is none, or if FROM matches the default.
+    private(set) var sampleTopic: String?
+
+    private init() {}
+
+    init(_ rule: CompiledRule) {
+        catalog = rule.options.resources.payloads
+        var filters: [String] = []
+        for case .filter(let filter) in rule.topics { filters.append(filter) }
+        guard !filters.contains(where: { RuleTopic.matches(filter: $0, topic: RuleTestInput.defaultTopic) }) else {
+            return
+        }
+        let declared = rule.declarations.flatMap(\.topics)
+        sampleTopic = filters.flatMap { filter in declared.compactMap { Self.topic(matching: filter, $0) } }.first
+    }
+
+    /// Nil unless the event has a payload, and its topic a binary format.
+    func format(of columns: [String: StoredValue]) -> WrittenPayload? {
+        guard columns["payload"] != nil, case .string(let topic)? = columns["topic"] else { return nil }
+        return format(ofTopic: topic)
+    }
+
+    func format(ofTopic topic: [UInt8]) -> WrittenPayload? {
+        topic.withUnsafeBytes { catalog.declaration(for: $0) }.flatMap { WrittenPayload($0) }
+    }
+
+    /// A topic that both filters match, with `1` where both have a wildcard.
+    private static func topic(matching first: String, _ second: String) -> String? {
+        let filters = [first, second].map { $0.split(separator: "/", omittingEmptySubsequences: false) }
+        let count = filters.filter { $0.last != "#" }.map(\.count).min() ?? max(filters[0].count, filters[1].count)
+        let topic = (0..<count).map { level in
+            filters.compactMap { $0.dropFirst(level).first }.first { $0 != "+" && $0 != "#" } ?? "1"
+        }.joined(separator: "/")
+        return [first, second].allSatisfy { RuleTopic.matches(filter: $0, topic: topic) } ? topic : nil
+    }
+}
