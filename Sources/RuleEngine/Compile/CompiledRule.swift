@@ -77,6 +77,7 @@ package final class CompiledRule: @unchecked Sendable {
         let (topics, checked) = Checker.check(statement, resources: options.resources)
         guard parsed.isValid else { return (nil, together(parsed.diagnostics, checked, statement, Array(sql.utf8))) }
         let paths = PayloadPathCheck(statement, topics: topics, resources: options.resources).findings.all
+            .map(options.resources.graded)
         var diagnostics = (parsed.diagnostics + checked + paths).sorted { $0.span.lowerBound < $1.span.lowerBound }
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
         let split: StatementSplit?
@@ -128,6 +129,7 @@ package final class CompiledRule: @unchecked Sendable {
         guard let expression, let statement = Parser.parse(sql).statement else { return found }
         return found + Checker.check(expression, isValue: isValue, beside: statement, resources: options.resources)
             + PayloadPathCheck(statement, topics: topics, resources: options.resources).findings(in: expression)
+            .map(options.resources.graded)
     }
 
     /// Why the schemas of the rule's topics have nothing at these keys of the payload; nil if they may.

@@ -108,12 +108,13 @@ package final class StatefulRule: Sendable {
         output.append(flag: alarm.ignoresMissing)
     }
 
-    /// Nil if this version cannot read it. A table that is gone has no rows.
+    /// Nil if this version cannot read it. A table that is gone has no rows, and a field that is gone is undefined.
     package convenience init?(_ input: inout StoredReader, id: String, resources: RuleResources) {
         guard input.byte() == Self.format else { return nil }
         let sql = input.text()
         var options = CompileOptions(resources: resources)
         options.resources.isTolerated = { _ in true }
+        options.resources.toleratesSchemaChanges = true
         options.time = input.optionalText()
         guard let settings = StateSettings(&input) else { return nil }
         options.alarm = settings.alarm.map { CompileOptions.Alarm(isSilence: $0.isSilence) }

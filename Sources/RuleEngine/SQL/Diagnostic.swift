@@ -57,7 +57,7 @@ package struct Diagnostic: Sendable, Equatable {
     }
 
     package let code: Code
-    package let severity: Severity
+    package internal(set) var severity: Severity
     package let span: Range<Int>
     package let message: String
     /// What to write instead, or why; one sentence.

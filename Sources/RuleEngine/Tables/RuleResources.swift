@@ -5,6 +5,9 @@ package struct RuleResources: Sendable {
     package var payloads: PayloadCatalog
     /// Names that are no error although they have no table or schema, as that of one with errors of its own.
     package var isTolerated: @Sendable (String) -> Bool = { _ in false }
+    /// For a statement that was accepted with other schemas: a missing schema, message type or field is only a warning.
+    /// Such a field is undefined, and such a call raises.
+    package var toleratesSchemaChanges = false
 
     package init(tables: [String: LookupTable] = [:], payloads: PayloadCatalog = .empty) {
         self.tables = tables
@@ -33,7 +36,14 @@ package struct RuleResources: Sendable {
             problem.isOfMessage || Self.text(first).map(isTolerated) != true
         else { return nil }
         let span = problem.isOfMessage && arguments.count > 2 ? arguments[2].span : first.span
-        return Diagnostic(.unknownSchema, span, problem.message, hint: problem.hint)
+        return graded(Diagnostic(.unknownSchema, span, problem.message, hint: problem.hint))
+    }
+
+    /// Applies ``toleratesSchemaChanges`` to a finding about schemas.
+    func graded(_ finding: Diagnostic) -> Diagnostic {
+        var finding = finding
+        if toleratesSchemaChanges { finding.severity = .warning }
+        return finding
     }
 
     private func tableProblem(_ first: Expression, _ arguments: [Expression]) -> Diagnostic? {

@@ -141,6 +141,29 @@ def test_a_changed_schema_keeps_a_rule_s_state(sluice, client):
     assert [level(device), level(device)] == [b"6", b"3"]
 
 
+def test_a_window_from_before_a_stop_gives_its_row_although_its_field_and_message_type_are_gone(sluice, client):
+    def files(field: str, message: str) -> dict[str, str]:
+        sql = (
+            f'SELECT max(payload.battery.{field}) AS level FROM "car/+" '
+            f"WHERE schema_check('vehicle', payload, '{message}') GROUP BY tumblingwindow(dd, 1)"
+        )
+        republish = {"topic": "level", "payload": "${level}", "retain": True}
+        return FILES | {
+            "schemas/fleet/state.proto": STATE.replace("State", message),
+            "schemas/fleet/common.proto": COMMON.replace("level", field),
+            "rules.json": json.dumps({"rules": {"r": {"sql": sql, "actions": [{"republish": republish}]}}}),
+        }
+
+    broker = sluice(run=False)
+    write(broker.rules_folder, files("level", "State"))
+    client(broker.start(), version=5).publish("car/1", PAYLOAD, 1)
+    broker.terminate()
+    write(broker.rules_folder, files("charge", "Status"))
+    device = client(broker.start(), version=5)
+    device.subscribe("level")
+    assert device.message().payload == b"6"
+
+
 def test_apply_and_export_carry_the_files_and_text_alone_reads_none(sluice, client, tmp_path):
     first, second = sluice(), sluice()
 
