@@ -171,6 +171,22 @@ import Testing
         #expect(loaded.definition.validations.map(\.name) == ["v"])
     }
 
+    @Test(arguments: [
+        ("sql: SELECT payload.gone AS a FROM \"t\"", "SQL114"),
+        ("sql: SELECT clientid FROM \"t\"\n    sustained: {when: payload.gone > 1, for: 1m}", "SQL114"),
+        ("sql: SELECT * FROM \"t\"\n    actions: [{republish: {topic: u, payload: '${payload.gone}'}}]", "SQL114"),
+        ("sql: SELECT schema_decode('units', payload, 'Gone') AS a FROM \"t\"", "SQL113"),
+        ("sql: SELECT schema_decode('gone', payload) AS a FROM \"t\"", "SQL113"),
+    ])
+    func `a rule runs with a warning if another owner's schema lacks what it uses`(keys: String, code: String) {
+        let declaration = "payloads: {p: {topics: t, schema: units}}"
+        let rule = "version: 1\nrules:\n  r:\n    \(keys)\n"
+        #expect(errors(load(Self.schemas, declaration, rule)).map { $0.contains(code) } == [true])
+        let loaded = RuleFileLoader.load([set(Self.schemas, declaration), set(rule)], Self.options)
+        #expect(loaded.definition.rules.map(\.id) == ["r"] && loaded.broken.isEmpty)
+        #expect(loaded.missingColumns["rule:r"]?.map { $0.headline.contains("warning \(code)") } == [true])
+    }
+
     @Test func `validations keep their order, and a disabled one is left out`() {
         let loaded = load(
             Self.schemas,

@@ -8,7 +8,7 @@ struct IncompleteRules: Equatable {
     var failures: [String: String] = [:]
     /// These run with the earlier content of their `${file:…}` references, because the current content is missing or invalid.
     var outdated: [String: String] = [:]
-    /// These rules run, but read a column that their table lacks.
+    /// These rules run, but use what the tables or schemas lack.
     var missingColumns: [String: String] = [:]
 
     /// The reasons that concern a rule and its actions.

@@ -113,7 +113,7 @@ final class RuleInstaller: Sendable {
         guard isNew else { return }
         let groups = [
             ("cannot run", incomplete.failures), ("use the previous content of files", incomplete.outdated),
-            ("read a column that their table lacks", incomplete.missingColumns),
+            ("use what the tables or schemas lack", incomplete.missingColumns),
         ]
         .filter { !$0.1.isEmpty }
         .map { (what: $0.0, lines: $0.1.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }) }

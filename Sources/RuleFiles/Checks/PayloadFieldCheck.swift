@@ -33,10 +33,11 @@ enum PayloadFieldCheck {
                 hint: "decode it first, as in last_value(json_decode(payload))", at: read.span)
         }
         guard let (message, hint, isError) = rule.problem(ofPayloadPath: read.keys) else { return nil }
-        let code: Diagnostic.Code = isError ? .unknownField : .unlistedField
+        let refuses = isError && !rule.options.resources.toleratesSchemaChanges
         let place = node.place(of: read.span)
         return ConfigProblem(
-            ProblemCode(code.rawValue), message, severity: isError ? .error : .warning, hint: hint, in: node.source,
+            ProblemCode(isError ? .unknownField : .unlistedField), message, severity: refuses ? .error : .warning,
+            hint: hint, in: node.source,
             at: place.start, length: place.length)
     }
 }

@@ -17,12 +17,13 @@ struct RuleDependencies {
     let payloads: RulePayloads
     let resources: RuleResources
 
-    init(_ tables: RuleTables, _ payloads: RulePayloads) {
+    init(_ tables: RuleTables, _ payloads: RulePayloads, toleratesSchemaChanges: Bool = false) {
         self.tables = tables
         self.payloads = payloads
         var resources = RuleResources(tables: tables.definitions.mapValues(\.table), payloads: payloads.catalog)
         let broken = Set(tables.broken.keys).union(payloads.schemas.broken.keys)
         resources.isTolerated = { broken.contains($0) }
+        resources.toleratesSchemaChanges = toleratesSchemaChanges
         self.resources = resources
     }
 

@@ -34,6 +34,8 @@ package struct RuleFileLoader {
         var tables: [String: TableDefinition] = [:]
         /// The active schemas and payload declarations. They take the place of all that these files have.
         var payloads: RulePayloads?
+        /// For committed rules, which another owner's schemas must not stop. See ``LoadedRules/missingColumns``.
+        var toleratesSchemaChanges = false
         /// The topics of other files' payload declarations, which those of these files must not overlap.
         package var topicsElsewhere = TopicClaims()
         /// For text from the API: it may not read the host's files or environment, and writes only below `files/`.
@@ -71,7 +73,8 @@ package struct RuleFileLoader {
         documents = RuleDocuments(sources)
         dependencies = RuleDependencies(
             RuleTables(documents, given: options.tables),
-            options.payloads ?? RulePayloads(documents, elsewhere: options.topicsElsewhere))
+            options.payloads ?? RulePayloads(documents, elsewhere: options.topicsElsewhere),
+            toleratesSchemaChanges: options.toleratesSchemaChanges)
         problems = documents.problems + dependencies.problems
         result.definition.tables = dependencies.tables.definitions
         result.definition.use(dependencies.payloads)
@@ -115,11 +118,10 @@ package struct RuleFileLoader {
         for rule in result.definition.rules + incomplete {
             problems += TemplateCheck.problems(rule, known)
             problems += JSONTemplateCheck.problems(rule, known)
-            problems += PayloadFieldCheck.problems(rule, known)
             problems += LagDefaultCheck.problems(rule)
-            let missing = TableColumnCheck.problems(rule, known)
-            problems += missing
-            if rule.isEnabled, !missing.isEmpty { result.missingColumns["rule:\(rule.id)"] = missing }
+            let reads = PayloadFieldCheck.problems(rule, known) + TableColumnCheck.problems(rule, known)
+            problems += reads
+            noteMissingColumns(among: reads, of: rule)
         }
         if let chains = RuleChains(result.definition) {
             problems += SharedKeyCheck.problems(chains) + ChainedWindowCheck.problems(chains)
@@ -129,6 +131,12 @@ package struct RuleFileLoader {
         let secretLines = SecretLines(reportedBy: problems)
         result.broken = result.broken.mapValues { secretLines.hidden(in: secrets.hidden(in: $0)) }
         result.missingColumns = result.missingColumns.mapValues { secretLines.hidden(in: secrets.hidden(in: $0)) }
+    }
+
+    private mutating func noteMissingColumns(among found: [ConfigProblem], of rule: RuleDefinition) {
+        let codes = [ProblemCode.unknownTableColumn, ProblemCode(.unknownField), ProblemCode(.unknownSchema)]
+        let missing = found.filter { codes.contains($0.code) }
+        if rule.isEnabled, !missing.isEmpty { result.missingColumns["rule:\(rule.id)", default: []] += missing }
     }
 
     /// A template of a default is found once for each object under which it lies.
@@ -339,6 +347,7 @@ package struct RuleFileLoader {
             + dependencies.errors(of: .init(rule, definition?.compiled))
         if let definition, errors.isEmpty {
             result.definition.add(definition)
+            noteMissingColumns(among: reader.context.problems, of: definition)
         } else {
             result.broken[rule.object.id] = errors
             if let definition { incomplete.append(definition) }

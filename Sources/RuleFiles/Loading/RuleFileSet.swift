@@ -115,6 +115,7 @@ extension RuleFileLoader {
             var options = options
             options.tables = result.definition.tables
             options.payloads = payloads
+            options.toleratesSchemaChanges = true
             if set.isFromAPI {
                 options.isRestricted = true
                 options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)

@@ -194,6 +194,10 @@ struct RuleReader {
     }
 }
 
+extension ProblemCode {
+    init(_ code: Diagnostic.Code) { self.init(code.rawValue) }
+}
+
 extension Diagnostic {
     /// The finding at its place in the rule file; beside the scalar where that is not exact.
     func problem(in node: YAMLNode) -> ConfigProblem {
@@ -209,7 +213,7 @@ extension Diagnostic {
         let isCutShort =
             code == .unterminated || code == .unclosedBracket || span.lowerBound >= node.text?.utf8.count ?? 0
         return ConfigProblem(
-            ProblemCode(code.rawValue), shown, severity: severity == .error ? .error : .warning,
+            ProblemCode(code), shown, severity: severity == .error ? .error : .warning,
             hint: (isCutShort ? node.commentCause : nil) ?? hint,
             in: node.source, at: place.start, length: node.hasExactPositions ? place.length : 0)
     }

@@ -59,7 +59,10 @@ struct ValidationReader {
     }
 
     private mutating func statement(_ written: YAMLNode, _ topics: [String]) -> CompiledRule? {
-        let check = CheckStatement(name: name, topics: topics, resources: dependencies.resources)
+        var resources = dependencies.resources
+        // A check of a field that is gone would refuse every message.
+        resources.toleratesSchemaChanges = false
+        let check = CheckStatement(name: name, topics: topics, resources: resources)
         let node = FoldedComments.ended(in: written, &context) { check.compile($0).diagnostics }
         let sql = node.text ?? ""
         let (compiled, diagnostics) = check.compile(sql)

@@ -129,6 +129,24 @@ def test_imports_are_watched_and_a_broken_edit_changes_nothing(sluice, client):
     wait_for(lambda: level(device) == b"6" and "rules_not_loaded" not in alarms(broker))
 
 
+def test_a_rule_of_the_api_runs_with_an_alarm_while_the_files_lack_its_field(sluice, client):
+    broker = serve(sluice)
+    write(broker.rules_folder, FILES)
+    broker.ask("rules reload")
+    broker.api.post("rules", {"id": "r", **LEVEL}, 201)
+    device = client(broker, version=5)
+    device.subscribe("level")
+
+    write(broker.rules_folder, {"schemas/fleet/common.proto": COMMON.replace("level", "charge")})
+    wait_for(lambda: "rules_incomplete" in alarms(broker))
+    assert level(device) == b"undefined"
+    assert "has no field `level`" in " ".join(broker.ask("rules show", "r")["problems"])
+
+    write(broker.rules_folder, {"schemas/fleet/common.proto": COMMON})
+    wait_for(lambda: "rules_incomplete" not in alarms(broker))
+    assert level(device) == b"6"
+
+
 def test_a_changed_schema_keeps_a_rule_s_state(sluice, client):
     broker = sluice(run=False)
     rule = {**LEVEL, "sql": 'SELECT lag(payload.battery.level) AS level FROM "car/+"'}
