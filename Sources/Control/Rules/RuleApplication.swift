@@ -28,7 +28,7 @@ struct RuleApplication {
         let sources = all.map(\.source)
         var loadOptions = compiler.loadOptions(in: state)
         loadOptions.isRestricted = options.isRestricted
-        loadOptions.topicsElsewhere = PayloadObjects.claims(in: state) {
+        loadOptions.topicsElsewhere = PayloadObjects.claims(against: sources, in: state) {
             $0.owner != RuleOwner.applied && (!options.prunes || state.isMember($0.owner))
         }
         let (definition, problems) = try Self.check(sources, given: given, loadOptions, compiler)

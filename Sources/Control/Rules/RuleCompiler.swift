@@ -36,7 +36,7 @@ final class RuleCompiler: Sendable {
     func examineFiles(in state: MetaState) -> (sources: [SourceFile], loaded: LoadedRules, report: RuleLoadReport) {
         let (sources, missing) = RuleFileFinder.sources(options.paths, missingIsError: options.requiresPaths)
         var load = loadOptions(in: state)
-        load.topicsElsewhere = PayloadObjects.claims(against: options.nodeName, in: state)
+        load.topicsElsewhere = PayloadObjects.claims(against: sources, of: options.nodeName, in: state)
         let loaded = RuleFileLoader.load(sources, load)
         var report = RuleLoadReport(problems: missing + loaded.problems, files: loaded.files)
         report.isRefused = report.problems.hasErrors

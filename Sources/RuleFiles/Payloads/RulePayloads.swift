@@ -67,13 +67,15 @@ struct RulePayloads: Sendable {
     }
 
     /// Of two declarations that overlap, the later one is broken.
-    private init(_ schemas: RuleSchemas, _ readers: [DeclarationReader], _ claimed: TopicClaims) {
+    private init(_ schemas: RuleSchemas, _ readers: [DeclarationReader], _ elsewhere: TopicClaims) {
         self.schemas = schemas
         problems = schemas.problems
-        var claims = claimed
+        var claims = TopicClaims()
         var declarations: [PayloadDeclaration] = []
         for var reader in readers {
-            if reader.declaration != nil, let conflict = claims.conflict(with: reader.filters) {
+            if reader.declaration != nil,
+                let conflict = elsewhere.conflict(with: reader) ?? claims.conflict(with: reader)
+            {
                 reader.refuse(conflict)
             }
             problems += reader.problems

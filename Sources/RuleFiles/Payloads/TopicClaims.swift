@@ -17,8 +17,10 @@ package struct TopicClaims: Sendable {
     static let maxFilters = 1000
 
     private var claims: [Claim] = []
+    /// The ids of the declarations that may overlap these.
+    private let exempt: Set<String>
 
-    package init() {}
+    package init(exempting ids: Set<String> = []) { exempt = ids }
 
     /// Adds the declarations that another owner's files have active.
     /// - Parameter ids: as in ``RuleIndexEntry/id``.
@@ -45,8 +47,9 @@ package struct TopicClaims: Sendable {
     }
 
     /// The error of a declaration that can match a topic which is claimed.
-    func conflict(with filters: [TopicFilterNode]) -> ConfigProblem? {
-        for filter in filters {
+    func conflict(with declaration: DeclarationReader) -> ConfigProblem? {
+        guard !exempt.contains(ResourceKind.payload.id(declaration.name)) else { return nil }
+        for filter in declaration.filters {
             let prefix = Self.prefix(of: filter.text)
             let other = claims.first {
                 ($0.prefix.starts(with: prefix) || prefix.starts(with: $0.prefix))

@@ -222,6 +222,25 @@ def test_a_node_without_the_files_has_the_declarations(cluster, client):
     assert rejects(client(other, version=5))
 
 
+def test_unchanged_files_stay_valid_while_another_node_renames_their_declaration(cluster):
+    def declaration(name: str, topics: str = "car/+") -> str:
+        return json.dumps({"payloads": {name: {"topics": topics, "format": "cbor"}}})
+
+    first, second = nodes = cores(cluster, "n1", "n2")
+    for node in nodes:
+        node.write_rules("types.yaml", declaration("a"))
+        node.ctl("rules", "reload")
+    first.write_rules("types.yaml", declaration("b"))
+    wait_for(lambda: "rules_incomplete" in alarms(second))
+    second.ctl("rules", "reload")
+    assert "rules_not_loaded" not in alarms(second)
+
+    second.write_rules("types.yaml", declaration("a", "car/#"))
+    wait_for(lambda: "rules_not_loaded" in alarms(second))
+    second.write_rules("types.yaml", declaration("b"))
+    wait_for(lambda: not {"rules_not_loaded", "rules_incomplete"} & set(alarms(second)))
+
+
 def test_a_cluster_at_the_level_of_0_3_refuses_declarations_until_the_level_rises(cluster, client):
     declaration = 'payloads: {cars: {topics: "car/+", format: json, on_invalid: reject}}'
     node = cluster("n1", config={"cluster": {"feature_level": 7}}, rules={"types.yaml": declaration})
