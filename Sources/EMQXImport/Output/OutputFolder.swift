@@ -67,7 +67,7 @@ package struct OutputFolder {
         }
         let names = Set(own.map(\.name))
         let others = RuleFileFinder.sources(["\(path)/rules"], missingIsError: false).sources.filter {
-            !names.contains($0.name)
+            !names.contains($0.name) && !AttachedData.isPart($0)
         }
         let defined = others.isEmpty ? [] : RuleIndex.definitions(own)
         if let clash = others.first(where: { !RuleIndex.definitions([$0]).isDisjoint(with: defined) }) {

@@ -25,7 +25,7 @@ package enum AttachedData {
         kinds.first { root(of: $0) == entry.name }.map { $0.id(entry.value[$0.rawValue]?.text ?? "") }
     }
 
-    static func isPart(_ source: SourceFile) -> Bool {
+    package static func isPart(_ source: SourceFile) -> Bool {
         kinds.contains { source.bytes.starts(with: "\(root(of: $0)):".utf8) }
     }
 

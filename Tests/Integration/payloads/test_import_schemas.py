@@ -156,6 +156,12 @@ def test_the_rest_api_s_schemas_and_validations_are_read(imported):
     assert result.status("schema_validation.validations.orders") == "imported"
 
 
+def test_a_second_import_overwrites_the_schemas_of_the_first(imported):
+    imported({"cluster.hocon": hocon({"order": {"type": "json", "source": "{}"}})})
+    result = imported({"cluster.hocon": hocon({"order": {"type": "json", "source": ORDER}})}, "--force")
+    assert result.read("rules/schemas/order.json") == ORDER and "#schema" not in result.text
+
+
 def test_names_stay_inside_the_output_folder(imported, tmp_path):
     names = ["../../../escaped", "a/b", "x-skipped"]
     schemas = {name: {"type": "json", "source": "{}"} for name in [*names, "plain"]}
