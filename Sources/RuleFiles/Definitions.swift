@@ -262,7 +262,7 @@ package struct LoadedRules: Sendable {
 
     /// Of the schemas, declarations and validations that are missing from the definition.
     package var payloadErrors: [ConfigProblem] {
-        let ids = broken.keys.filter { id in ["schema:", "payload:", "validation:"].contains { id.hasPrefix($0) } }
+        let ids = broken.keys.filter(RuleIndex.isAboutPayloads(id:))
         // A declaration inherits the errors of its schema.
         var seen: Set<String> = []
         return ids.sorted().flatMap { broken[$0] ?? [] }.filter { seen.insert($0.headline).inserted }

@@ -24,7 +24,8 @@ enum PayloadObjects {
     /// Those that its files have had are left out. Other nodes' copies keep a renamed declaration active until the last node
     /// has the new files, and so no node could be the first.
     static func claims(against sources: [SourceFile], of node: String, in state: MetaState) -> TopicClaims {
-        guard state.rules.objects.contains(where: { $0.key.hasPrefix(prefix) && $0.value.owner != node }) else {
+        guard state.rules.objects.contains(where: { ResourceKind(id: $0.key) == .payload && $0.value.owner != node })
+        else {
             return TopicClaims()
         }
         let previous = state.rules.bundles[node].map { SubmittedRuleFiles($0, in: state) }
@@ -37,7 +38,7 @@ enum PayloadObjects {
     static func claims(against sources: [SourceFile], in state: MetaState, of isChosen: (OwnedRuleObject) -> Bool)
         -> TopicClaims
     {
-        let chosen = state.rules.objects.values.filter { $0.object.id.hasPrefix(prefix) && isChosen($0) }
+        let chosen = state.rules.objects.values.filter { ResourceKind(id: $0.object.id) == .payload && isChosen($0) }
         guard !chosen.isEmpty else { return TopicClaims() }
         let unchanged = RuleIndex.entries(sources).filter { state.rules.objects[$0.id]?.object.hash == $0.hash }
         var claims = TopicClaims(exempting: Set(unchanged.map(\.id)))
@@ -49,6 +50,4 @@ enum PayloadObjects {
         }
         return claims
     }
-
-    private static let prefix = "payload:"
 }

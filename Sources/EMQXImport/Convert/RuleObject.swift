@@ -1,4 +1,5 @@
 import EMQXSyntax
+import RuleFiles
 
 /// A converted connector, action, source, rule, schema or validation.
 struct RuleObject {
@@ -27,8 +28,8 @@ struct RuleObject {
     /// As `LoadedRules.broken` names it.
     var id: String {
         switch kind {
-        case .schemas: "schema:\(name)"
-        case .validations: "validation:\(name)"
+        case .schemas: ResourceKind.schema.id(name)
+        case .validations: ResourceKind.validation.id(name)
         case .connectors: "connector:\(type):\(name)"
         case .actions: "\(type):\(name)"
         case .sources: "source:\(type):\(name)"

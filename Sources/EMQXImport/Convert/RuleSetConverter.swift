@@ -43,7 +43,7 @@ final class RuleSetConverter {
     private func removeBlocked() {
         let remaining = Set(objects.filter { $0.draft.blockers.isEmpty }.map(\.id))
         for object in objects where object.draft.blockers.isEmpty {
-            for name in Set(object.schemaNames).sorted() where !remaining.contains("schema:\(name)") {
+            for name in Set(object.schemaNames).sorted() where !remaining.contains(ResourceKind.schema.id(name)) {
                 object.draft.blockers.append("Its schema \(name) is left out, or is not in the input.")
             }
             guard let id = object.connectorID, !remaining.contains(id) else { continue }

@@ -1,12 +1,11 @@
 import EMQXSyntax
 import RuleEngine
+import RuleFiles
 
 /// Converts `schema_registry`. EMQX keeps each schema's text in its configuration; here it becomes a file beside the rules.
 struct SchemaConverter {
     let context: ImportContext
 
-    /// What a schema's files may have together.
-    private static let maxBytes = 4 << 20
     /// Those that EMQX's validator checks. [jesse jesse_validator_draft6: check_format]
     private static let checkedFormats: Set = ["date-time", "email", "ipv4", "ipv6", "uri-reference"]
 
@@ -48,8 +47,9 @@ struct SchemaConverter {
             draft.blockers.append(
                 "It is a bundle, whose files are in EMQX's data/schemas. "
                     + "Copy them beside the rules, and name the root file under schema_registry.schemas.")
-        } else if text.isEmpty || text.utf8.count > Self.maxBytes {
-            draft.blockers.append(text.isEmpty ? "It has no source." : "Its source is larger than 4 MiB.")
+        } else if text.isEmpty || text.utf8.count > SchemaBundle.maxBytes {
+            draft.blockers.append(
+                text.isEmpty ? "It has no source." : "Its source is larger than \(SchemaBundle.maxBytes >> 20) MiB.")
         }
         guard draft.blockers.isEmpty else { return schema }
         let file = "schemas/\(fileNames.make(from: name)).\(type == "json" ? "json" : "proto")"

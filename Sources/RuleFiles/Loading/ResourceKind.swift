@@ -1,12 +1,12 @@
 /// The objects of rule files that describe data, as opposed to rules and their actions.
-enum ResourceKind: String, CaseIterable {
+package enum ResourceKind: String, CaseIterable {
     case table, schema, payload, validation
 
     /// As ``RuleIndexEntry/id``.
-    func id(_ name: String) -> String { "\(rawValue):\(name)" }
+    package func id(_ name: String) -> String { "\(rawValue):\(name)" }
 
     /// Nil for the id of another object.
-    init?(id: String) {
+    package init?(id: String) {
         guard let kind = Self.allCases.first(where: { id.hasPrefix($0.id("")) }) else { return nil }
         self = kind
     }

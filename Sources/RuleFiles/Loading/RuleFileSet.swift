@@ -107,7 +107,7 @@ extension RuleFileLoader {
         // A rule reads the tables, schemas and declarations that are active, whichever set they are from.
         for set in sets where set.accepts(anyOf: .table) {
             let own = RuleTables(RuleDocuments(set.sources), given: [:]).definitions
-            result.definition.tables.merge(own.filter { set.accepted.contains("table:\($0.key)") }) { $1 }
+            result.definition.tables.merge(own.filter { set.accepted.contains(ResourceKind.table.id($0.key)) }) { $1 }
         }
         let payloads = RulePayloads(sets)
         result.definition.use(payloads)

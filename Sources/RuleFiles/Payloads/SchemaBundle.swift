@@ -2,7 +2,7 @@
 ///
 /// Each file is its name, its path and its size in decimal, each followed by a NUL, and then its bytes. The schema's own
 /// `file` comes first; an inline `source` is not among them.
-struct SchemaBundle {
+package struct SchemaBundle {
     struct File {
         /// What `import` calls it; for a JSON Schema, its path from the folder of the first file.
         let name: String
@@ -13,7 +13,7 @@ struct SchemaBundle {
 
     static let maxFiles = 256
     /// Of all files together.
-    static let maxBytes = 4 * 1024 * 1024
+    package static let maxBytes = 4 * 1024 * 1024
 
     var files: [File] = []
 

@@ -13,13 +13,13 @@ final class OfflineChecks {
         let fault: PayloadFault?
 
         init(_ declaration: PayloadDeclaration, _ fault: PayloadFault?) {
-            id = "payload:\(declaration.name)"
+            id = ResourceKind.payload.id(declaration.name)
             onInvalid = declaration.onInvalid
             self.fault = fault
         }
 
         init(_ validation: PayloadValidation, _ fault: PayloadFault?) {
-            id = "validation:\(validation.name)"
+            id = ResourceKind.validation.id(validation.name)
             onInvalid = validation.onInvalid
             self.fault = fault
         }

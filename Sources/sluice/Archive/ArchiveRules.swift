@@ -17,7 +17,7 @@ struct ArchiveRules: ParsableArguments {
         let (sources, unreadable) = RuleFileFinder.sources(rules)
         let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
         // Nothing is sent, so a rule or an action that cannot run here does not matter.
-        let unused = loaded.broken.filter { !["table:", "schema:", "payload:"].contains(where: $0.key.hasPrefix) }
+        let unused = loaded.broken.filter { ![.table, .schema, .payload].contains(ResourceKind(id: $0.key)) }
         let ignored = Set(unused.values.joined().map(\.headline))
         let problems = (unreadable + loaded.problems).filter { $0.severity == .error && !ignored.contains($0.headline) }
         guard problems.isEmpty else {
