@@ -45,6 +45,20 @@ import Topics
         #expect(rows == [#"{"level":1}"#, #"{"level":0}"#])
     }
 
+    @Test(arguments: [
+        ("payload.spares AS s DO s.level AS s, s.level AS r", #"{"r":1,"s":1}"#),
+        ("payload.battery AS item, payload.spares DO item.level AS r", #"{"r":7}"#),
+    ])
+    func `a name that is given twice is not checked as the later value`(statement: String, row: String) throws {
+        #expect(try run("FOREACH \(statement) FROM \"car/+/state\"").first == row)
+    }
+
+    @Test func `bytes in an array stay whole when it becomes text`() throws {
+        let sql = #"SELECT str(payload.a) AS r FROM "meter/1""#
+        let rows = try run(sql, topic: "meter/1", payload: [0xA1, 0x61, 0x61, 0x81, 0x42, 0xFF, 0x00])
+        #expect(rows == [#"{"r":"[\"/wA=\"]"}"#])
+    }
+
     @Test func `one rule reads each topic in its own format`() throws {
         let sql = ##"SELECT payload.a AS a FROM "#""##
         #expect(try run(sql, topic: "meter/1", payload: [0xA1, 0x61, 0x61, 0x01]) == [#"{"a":1}"#])

@@ -19,7 +19,7 @@ struct PayloadPathCheck {
         case .foreach(let fields, let each, let inCase):
             let collection = check(fields)
             check([statement.condition])
-            names[fields.last?.alias?.name ?? "item"] = collection.elements
+            define(fields.last?.alias?.name ?? "item", as: collection.elements, isReplacing: fields.last?.alias != nil)
             check([inCase])
             check(each ?? [])
         }
@@ -43,11 +43,15 @@ struct PayloadPathCheck {
         for field in fields {
             last = field.expression.map { types(of: $0) } ?? .unknown
             guard let alias = field.alias else { continue }
-            // After an alias with a column's name, a path may go into either of them.
-            let isKnown = alias.steps.isEmpty && !columns.contains(alias.name)
-            names[alias.name] = isKnown ? last : .unknown
+            define(alias.name, as: alias.steps.isEmpty ? last : .unknown)
         }
         return last
+    }
+
+    /// A path that leads nowhere in an alias goes into the column or the earlier value of that name, so both are unknown.
+    private mutating func define(_ name: String, as types: PossibleTypes, isReplacing: Bool = false) {
+        let isAmbiguous = columns.contains(name) || !isReplacing && names[name] != nil
+        names[name] = isAmbiguous ? .unknown : types
     }
 
     private mutating func check(_ expressions: [Expression?]) {

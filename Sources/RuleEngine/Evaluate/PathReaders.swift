@@ -5,11 +5,17 @@ struct PathReaders {
         let codec: ObjectIdentifier
     }
 
-    /// More than a rule set has; those of earlier rule sets go when it is reached.
+    private struct Entry {
+        /// Nil once the rules that read them are gone.
+        weak var paths: PayloadPaths?
+        /// Retained, so that no other takes its address.
+        let codec: any PayloadCodec
+        let reader: any PayloadPathReader
+    }
+
     private static let maxCount = 4096
 
-    /// Each entry retains its codec, so that no other takes its address.
-    private var entries: [Key: (codec: any PayloadCodec, reader: any PayloadPathReader)] = [:]
+    private var entries: [Key: Entry] = [:]
     private var lastKey: Key?
     private var lastReader: (any PayloadPathReader)?
 
@@ -24,8 +30,8 @@ struct PathReaders {
         var reader = entries[key]?.reader
         if reader == nil {
             guard let made = codec.reader(of: paths.paths) else { return nil }
-            if entries.count >= Self.maxCount { entries.removeAll() }
-            entries[key] = (codec, made)
+            entries = entries.count < Self.maxCount ? entries.filter { $0.value.paths != nil } : [:]
+            entries[key] = Entry(paths: paths, codec: codec, reader: made)
             reader = made
         }
         lastKey = key

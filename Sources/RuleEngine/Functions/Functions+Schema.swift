@@ -120,7 +120,7 @@ enum SchemaFunction: String, CaseIterable {
         case .protobuf(let codec): return try codec.encoded(try arguments.object(1, of: rawValue, in: arena), in: arena)
         case .json(let validator):
             arena.scratch.removeAll()
-            try JSON.append(arguments[1], to: arena.scratch, limit: arena.limit)
+            try arena.appendJSON(arguments[1], to: arena.scratch)
             let text = try arena.string(copying: arena.scratch.bytes)
             do throws(EvaluationError) {
                 try validator.validate(text: text.bytes, in: arena, regex: context.regex)
@@ -133,7 +133,11 @@ enum SchemaFunction: String, CaseIterable {
         throws(EvaluationError) -> Bool
     {
         do throws(EvaluationError) {
-            _ = arguments[1].isText ? try decode(arguments, schema, context) : try encode(arguments, schema, context)
+            switch schema {
+            case _ where !arguments[1].isText: _ = try encode(arguments, schema, context)
+            case .protobuf(let codec): try codec.check(arguments[1].bytes, in: context.arena)
+            case .json: _ = try decode(arguments, schema, context)
+            }
             return true
         } catch {
             guard !error.isBound else { throw error }

@@ -22,7 +22,7 @@ enum TextList {
         scratch.removeAll()
         for (index, value) in values.enumerated() {
             if index > 0 { scratch.append(separator) }
-            try value.appendText(to: scratch, limit: arena.limit)
+            try value.appendText(to: scratch, in: arena)
             guard scratch.count <= arena.limit else { throw .memoryLimit }
         }
         return try arena.string(copying: scratch.bytes)
@@ -33,20 +33,20 @@ enum TextList {
         scratch.removeAll()
         for (index, value) in try arguments.array(0, of: "join_to_sql_values_string").enumerated() {
             if index > 0 { scratch.append(", ") }
-            try appendSQL(value, to: scratch, limit: context.arena.limit)
+            try appendSQL(value, to: scratch, in: context.arena)
             guard scratch.count <= context.arena.limit else { throw .memoryLimit }
         }
         return try context.arena.string(copying: scratch.bytes)
     }
 
-    private static func appendSQL(_ value: Value, to output: OutputBuffer, limit: Int) throws(EvaluationError) {
+    private static func appendSQL(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
         switch value.kind {
         case .undefined: output.append("NULL")
         case .integer, .bigInteger, .float: try value.appendText(to: output)
         case .string, .atom: appendQuoted(value.bytes, to: output)
         case .array, .object:
             let text = OutputBuffer()
-            try JSON.append(value, to: text, limit: limit)
+            try arena.appendJSON(value, to: text)
             appendQuoted(text.bytes, to: output)
         case .null, .boolean, .bitString:
             output.append(UInt8(ascii: "'"))

@@ -137,7 +137,7 @@ extension Rendering {
                 value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs)
             if filter == .json { return }
         } else {
-            try value.appendText(to: output, charlists: .unicode, limit: context.arena.limit)
+            try value.appendText(to: output, charlists: .unicode, in: context.arena)
         }
         try encodeTail(filter, from: mark, output)
     }

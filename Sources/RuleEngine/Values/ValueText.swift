@@ -13,10 +13,11 @@ extension Value {
     /// and `null` as these words, arrays and objects as JSON, but an array that is empty or holds only printable
     /// characters as the text of these characters. [EMQX rule-sql: values]
     ///
+    /// - Parameter arena: of the evaluation, which bounds the JSON and says how it holds bytes; nil for a scalar.
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for a bit string, also within an array or object;
     ///   ``EvaluationError/depthLimit``.
     package func appendText(
-        to output: OutputBuffer, charlists: Charlists = .latin1, limit: Int = EvaluationLimits.outputBytes
+        to output: OutputBuffer, charlists: Charlists = .latin1, in arena: Arena? = nil
     ) throws(EvaluationError) {
         switch kind {
         case .undefined: output.append("undefined")
@@ -29,11 +30,12 @@ extension Value {
         case .bitString:
             throw .badArgument(function: "str", reason: "a bit string of \(count) bits is not text")
         case .array where isCharlist(charlists): appendCharacters(to: output)
-        case .array, .object: try JSON.append(self, to: output, limit: limit)
+        case .array, .object:
+            if let arena { try arena.appendJSON(self, to: output) } else { try JSON.append(self, to: output) }
         }
     }
 
-    /// The value as text; strings and atoms without a copy. See ``appendText(to:charlists:limit:)``.
+    /// The value as text; strings and atoms without a copy. See ``appendText(to:charlists:in:)``.
     package func text(in arena: Arena, charlists: Charlists = .latin1) throws(EvaluationError) -> Value {
         switch kind {
         case .string: return self
@@ -44,7 +46,7 @@ extension Value {
         case .integer: return .string(try arena.decimal(integer))
         default:
             arena.scratch.removeAll()
-            try appendText(to: arena.scratch, charlists: charlists, limit: arena.limit)
+            try appendText(to: arena.scratch, charlists: charlists, in: arena)
             return try arena.string(copying: arena.scratch.bytes)
         }
     }

@@ -81,7 +81,7 @@ final class ParameterEncoder {
     private func text(ofElement value: Value, _ kind: ParameterType.Kind) throws(EvaluationError) -> Bytes {
         if value.isText, kind != .json || Self.isDocument(value.bytes) { return value.bytes }
         element.removeAll()
-        try JSON.append(value, to: element, undefinedAs: .null, limit: arena.limit)
+        try arena.appendJSON(value, to: element, undefinedAs: .null)
         return kind == .integer ? Self.wholePart(of: element.bytes) ?? element.bytes : element.bytes
     }
 
