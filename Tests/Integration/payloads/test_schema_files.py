@@ -97,7 +97,7 @@ def test_json_schemas_in_the_rule_folder_are_not_rule_files(tmp_path):
         ({"schemas/fleet/common.proto": " " * (4 << 20)}, "types.yaml:2:", "more than 4 MiB"),
         ({"types.yaml": schema("a.json"), "a.json": '{\n\t"required": 3\n}'}, "a.json:2:2", "required"),
         ({"types.yaml": schema("a.json"), "a.json": '{\n"type": object}'}, "a.json:2:", "not JSON"),
-        ({"types.yaml": schema("a.yaml"), "a.yaml": "type: object\n$ref: b.json"}, "a.yaml:2:1", "b.json"),
+        ({"types.yaml": schema("a.yaml"), "a.yaml": "title: Order\n$ref: b.json"}, "a.yaml:2:1", "b.json"),
     ],
     ids=["type", "import", "missing", "large", "keyword", "syntax", "reference"],
 )
