@@ -67,6 +67,7 @@ final class RuleFailures {
     /// dead letter has only those values.
     func stateRejected(_ error: EvaluationError, _ runner: RuleRunner, event: any EventColumns, message: MessageView) {
         runner.counters.rejected.add(1)
+        runner.rule.compiled.rowPayloads?.declare(rejected: event, in: writer.context)
         guard !report(error, in: .state, runner, event: event), StateRejection(rawValue: error.name) == nil else {
             return
         }

@@ -1,9 +1,8 @@
 /// The functions whose results may hold binary data of a payload format.
 enum CodecFunctions {
     static let encoders: Set = ["schema_encode", "cbor_encode", "msgpack_encode", "spb_encode", "sparkplug_encode"]
-    private static let all = encoders.union([
-        "schema_decode", "cbor_decode", "msgpack_decode", "spb_decode", "sparkplug_decode",
-    ])
+    static let decoders: Set = ["schema_decode", "cbor_decode", "msgpack_decode", "spb_decode", "sparkplug_decode"]
+    private static let all = encoders.union(decoders)
 
     /// Whether the statement's fields call one of them.
     static func areCalled(by statement: Statement) -> Bool {

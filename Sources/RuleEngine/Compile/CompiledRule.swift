@@ -26,7 +26,9 @@ package final class CompiledRule: @unchecked Sendable {
     package let options: CompileOptions
     /// The declarations of the topics that its events may have.
     package let declarations: [PayloadDeclaration]
-    /// Whether one of them has a binary format.
+    /// The topic filters of the broken declarations that its events may come under.
+    package let brokenFilters: [String]
+    /// Whether one of them has a binary format, or is broken.
     let mayBeTyped: Bool
     /// See ``CodecFunctions``.
     private(set) var callsCodecs = false
@@ -50,7 +52,9 @@ package final class CompiledRule: @unchecked Sendable {
         self.topics = topics
         self.program = program
         declarations = options.resources.payloads.declarations(reaching: topics)
-        mayBeTyped = declarations.contains { $0.codec != nil }
+        brokenFilters = options.resources.payloads.brokenFilters(reaching: topics)
+        let isTyped = declarations.contains { $0.codec != nil }
+        mayBeTyped = isTyped || !brokenFilters.isEmpty
         payloadReferences = compiler.payloadReferences
         payloadPaths = PayloadPaths(compiler.payloadReferences)
         paths = payloadPaths.names
@@ -61,7 +65,7 @@ package final class CompiledRule: @unchecked Sendable {
         usesEvent = compiler.usesEvent
         repeatsEvent = compiler.repeatsEvent
         var plan = compiler.plan(topics, payloadPaths.names)
-        if mayBeTyped { plan.describe(declarations) }
+        if isTyped { plan.describe(declarations) }
         self.plan = plan
     }
 

@@ -26,6 +26,8 @@ package struct OriginTracer: Sendable {
 
     /// Functions whose result is a value that their first argument has had.
     private static let recalling: Set<StateFunction> = [.firstValue, .lastValue, .lag, .latest]
+    /// Functions that decode a payload.
+    private static let reading = CodecFunctions.decoders.union(["json_decode", "map_get", "mget", "jq"])
 
     package private(set) var columnReads: [ColumnRead] = []
     package private(set) var payloadReads: [PayloadRead] = []
@@ -97,7 +99,7 @@ package struct OriginTracer: Sendable {
         var parts = [trace(path: [reference.name] + keys, at: reference.span)]
         guard keys.count < reference.steps.count else { return parts[0] }
         for case .variable(let index) in reference.steps { parts.append(trace(index)) }
-        return .combining(parts)
+        return .combining(parts.map(\.part))
     }
 
     private mutating func member(_ keys: ArraySlice<String>, of origin: ValueOrigin, at span: Range<Int>) -> ValueOrigin
@@ -105,11 +107,11 @@ package struct OriginTracer: Sendable {
         guard let key = keys.first else { return origin }
         let content = decoded(Array(keys), of: origin.content, at: span)
         switch origin.kind {
-        case .path(let path): return origin.with(.path(path + keys), content)
+        case .path(let path): return origin.part.with(.path(path + keys), content)
         case .tableRow(let tables): columnReads.append(ColumnRead(tables: tables, column: key, span: span))
         default: break
         }
-        return origin.with(.computed, content)
+        return origin.part.with(.computed, content)
     }
 
     private mutating func decoded(_ keys: [String], of content: ValueOrigin.Content, at span: Range<Int>)
@@ -131,7 +133,8 @@ package struct OriginTracer: Sendable {
         // A window's unit is not a column.
         guard call.stateFunction?.isWindow != true else { return .constant }
         let origins = trace(arguments)
-        var result = ValueOrigin.combining(origins)
+        var result = ValueOrigin.combining(Self.reading.contains(name) ? origins.map(\.part) : origins)
+        if name == "payload", arguments.isEmpty { result.holdsPayload = true }
         if call.stateFunction != nil {
             result.isStateful = true
         } else if FunctionTable.entry(named: name)?.isPure == false, name != LookupTable.functionName {

@@ -22,8 +22,8 @@ package struct StatementOrigins: Sendable {
     package var overInput: OriginTracer { OriginTracer(scope.stateless, isOverRow: false) }
     /// For templates and conditions over the rows.
     package var overRow: OriginTracer { OriginTracer(row, isOverRow: true) }
-    /// The places in a row that hold a payload's bytes.
-    var payloadPaths: [[String]] { row.payloadPaths }
+    /// The places in a row that may hold a payload's bytes.
+    var payloadPaths: [(keys: [String], content: ValueOrigin.Content)] { row.payloadPaths }
 
     package init(_ rule: CompiledRule) {
         guard let statement = Parser.parse(rule.sql).statement else { preconditionFailure("A compiled rule parses.") }
@@ -48,7 +48,7 @@ package struct StatementOrigins: Sendable {
         case .foreach(let fields, let each, let inCase):
             let collection = trace(fields, columns, &tracer)
             if let condition = statement.condition { _ = tracer.trace(condition) }
-            tracer.names.define(fields.last?.alias?.name ?? "item", as: collection.with(.computed))
+            tracer.names.define(fields.last?.alias?.name ?? "item", as: collection.part.with(.computed))
             if let inCase { _ = tracer.trace(inCase) }
             row = tracer.names
             guard let each else { return }

@@ -29,16 +29,22 @@ package struct ValueOrigin: Sendable {
     /// since they only choose among its results.
     package var inputs: Set<String> = []
     var isStateful = false
+    /// Whether it may have a payload's bytes in it, as `collect(payload)` has.
+    var holdsPayload = false
 
     package static let constant = ValueOrigin()
 
     static func column(_ name: String) -> ValueOrigin {
-        ValueOrigin(kind: .path([name]), content: name == "payload" ? .payload(isKept: false) : .other, inputs: [name])
+        ValueOrigin(
+            kind: .path([name]), content: name == "payload" ? .payload(isKept: false) : .other, inputs: [name],
+            holdsPayload: name == "payload")
     }
 
     /// A value that is computed from all of the parts.
     package static func combining(_ parts: [ValueOrigin]) -> ValueOrigin {
-        ValueOrigin(inputs: Set(parts.flatMap(\.inputs)), isStateful: parts.contains(where: \.isStateful))
+        ValueOrigin(
+            inputs: Set(parts.flatMap(\.inputs)), isStateful: parts.contains(where: \.isStateful),
+            holdsPayload: parts.contains(where: \.holdsPayload))
     }
 
     /// A value that is one of the choices. Constants among them are fallbacks.
@@ -59,7 +65,14 @@ package struct ValueOrigin: Sendable {
     }
 
     func with(_ kind: Kind, _ content: Content = .other) -> ValueOrigin {
-        ValueOrigin(kind: kind, content: content, inputs: inputs, isStateful: isStateful)
+        ValueOrigin(kind: kind, content: content, inputs: inputs, isStateful: isStateful, holdsPayload: holdsPayload)
+    }
+
+    /// For a value that is read out of this one. A payload is decoded for that.
+    var part: ValueOrigin {
+        var part = self
+        if case .payload = content { part.holdsPayload = false }
+        return part
     }
 }
 
@@ -77,6 +90,7 @@ struct NamedOrigins: Sendable {
         var root = find(name, []).origin
         root.inputs.formUnion(origin.inputs)
         root.content = .other
+        root.holdsPayload = root.holdsPayload || origin.holdsPayload
         written[name, default: [:]][[]] = root
         written[name]?[keys] = origin
     }
@@ -94,12 +108,13 @@ struct NamedOrigins: Sendable {
         return names
     }
 
-    /// The paths that hold a payload's bytes.
-    var payloadPaths: [[String]] {
-        let paths = written.flatMap { name, parts in
-            parts.compactMap { keys, origin in if case .payload = origin.content { [name] + keys } else { nil } }
+    /// The paths that may hold a payload's bytes, and what they are.
+    var payloadPaths: [(keys: [String], content: ValueOrigin.Content)] {
+        var names = written
+        if hasColumns, names["payload"] == nil { names["payload"] = [[]: .column("payload")] }
+        return names.flatMap { name, parts in
+            parts.filter(\.value.holdsPayload).map { keys, origin in ([name] + keys, origin.content) }
         }
-        return paths + (hasColumns && written["payload"] == nil ? [["payload"]] : [])
     }
 
     /// The longest start of a path that has been written, and the keys after it.

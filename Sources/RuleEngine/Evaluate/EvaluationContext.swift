@@ -54,16 +54,30 @@ package final class EvaluationContext {
 
     deinit { nodeValue.bytes.deallocate() }
 
+    private static let reason = Column("reason")
+
     /// Tells the arena the format of the event's payload, before rules read it.
     @inline(never)
     func declarePayload(of event: any EventColumns, in catalog: PayloadCatalog) throws(EvaluationError) {
-        let declaration = catalog.declaration(for: try event.value(of: .topic, in: self).bytes)
-        guard let codec = declaration?.codec, case let payload = try event.value(of: .payload, in: self),
-            payload.kind == .string
-        else { return arena.declare(payload: Bytes(start: nil, count: 0), codec: nil) }
+        arena.forgetPayloads()
+        let topic = try event.value(of: .topic, in: self).bytes
+        guard let declaration = catalog.declaration(for: topic), let codec = declaration.codec else {
+            guard try isTopicRefused(event) || catalog.hasBrokenDeclaration(for: topic) else { return }
+            return arena.declare(opaque: try event.value(of: .payload, in: self))
+        }
+        let payload = try event.value(of: .payload, in: self)
+        guard payload.kind == .string else { return }
         let definitions =
-            declaration?.format == .sparkplug ? try event.value(of: .sparkplugMetrics, in: self) : .undefined
-        arena.declare(payload: payload.bytes, codec: codec, name: declaration?.name ?? "", definitions: definitions)
+            declaration.format == .sparkplug ? try event.value(of: .sparkplugMetrics, in: self) : .undefined
+        arena.declare(payload: payload.bytes, codec: codec, name: declaration.formatID, definitions: definitions)
+    }
+
+    /// Only such a message has a topic to which `$delayed`, `rewrite` rules or a mountpoint are still to be applied.
+    private func isTopicRefused(_ event: any EventColumns) throws(EvaluationError) -> Bool {
+        let name = try event.value(of: .event, in: self).bytes
+        guard compareBytes(name, Value.string("message.dropped").bytes) == 0 else { return false }
+        let reason = try event.value(of: Self.reason, in: self).bytes
+        return compareBytes(reason, Value.string("topic_refused").bytes) == 0
     }
 
     /// Checks a payload against its topic's format and schema. It uses the arena, which the caller resets.

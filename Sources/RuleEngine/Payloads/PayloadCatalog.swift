@@ -3,7 +3,7 @@ import Topics
 
 /// The schemas of a rule set, and the formats of its topics.
 ///
-/// `@unchecked Sendable`: only the initializer changes the index.
+/// `@unchecked Sendable`: only the initializer changes the indexes.
 package final class PayloadCatalog: @unchecked Sendable {
     package static let empty = PayloadCatalog()
 
@@ -11,12 +11,21 @@ package final class PayloadCatalog: @unchecked Sendable {
     package let schemas: [String: PayloadSchema]
     /// No two of them match the same topic.
     package let declarations: [PayloadDeclaration]
+    /// The topic filters of declarations that have errors, or have lost an overlap.
+    private let brokenFilters: [String]
     /// The positions of the declarations.
     private let index = TopicIndex<Int>()
+    private let brokenIndex = TopicIndex<Int>()
 
-    package init(schemas: [String: PayloadSchema] = [:], declarations: [PayloadDeclaration] = []) {
+    package init(
+        schemas: [String: PayloadSchema] = [:], declarations: [PayloadDeclaration] = [], brokenFilters: [String] = []
+    ) {
         self.schemas = schemas
         self.declarations = declarations
+        self.brokenFilters = brokenFilters
+        for (position, filter) in brokenFilters.enumerated() {
+            Array(filter.utf8).withUnsafeBytes { brokenIndex.insert(position, filter: $0) }
+        }
         for (position, declaration) in declarations.enumerated() {
             for filter in declaration.topics {
                 Array(filter.utf8).withUnsafeBytes { index.insert(position, filter: $0) }
@@ -32,19 +41,46 @@ package final class PayloadCatalog: @unchecked Sendable {
         return position >= 0 && declarations[position].covers(topic) ? declarations[position] : nil
     }
 
+    /// Whether the topic's format is unknown, because its only declaration is broken.
+    func hasBrokenDeclaration(for topic: Bytes) -> Bool {
+        guard !brokenFilters.isEmpty, declaration(for: topic) == nil else { return false }
+        var isBroken = false
+        brokenIndex.match(topic) { _ in isBroken = true }
+        return isBroken
+    }
+
+    /// The codec of a ``PayloadDeclaration/formatID``. A message type is also found in a schema that has been renamed, if no
+    /// other one has it.
+    func codec(withID id: String) -> (any PayloadCodec)? {
+        if let declaration = declarations.first(where: { $0.formatID == id }) { return declaration.codec }
+        let parts = id.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false).map(String.init)
+        guard parts.count == 3 else { return PayloadDeclaration.Format(rawValue: id)?.codec }
+        let found = (schemas[parts[2]].map { [$0] } ?? Array(schemas.values)).compactMap { schema in
+            if case .protobuf(let schema) = schema { schema.codec(named: parts[1]) } else { nil }
+        }.filter { $0.name == parts[1] }
+        return found.count == 1 ? found[0] : nil
+    }
+
+    // MARK: Statements
+
     /// The declarations that may apply to the events of a statement with this FROM.
     func declarations(reaching topics: [RuleTopic]) -> [PayloadDeclaration] {
-        guard !declarations.isEmpty else { return [] }
-        var filters: [String] = []
-        for topic in topics {
-            if case .filter(let filter) = topic {
-                filters.append(filter)
-            } else if topic.event != .messagePublish, topic.event.columns.contains("payload") {
-                return declarations
+        declarations.filter { declaration in
+            // A filter without `#` is exempt if it is so as a topic.
+            let covered = topics.filter { topic in
+                guard case .filter(let filter) = topic, !filter.hasSuffix("#") else { return true }
+                return Array(filter.utf8).withUnsafeBytes { declaration.covers($0) }
             }
+            return declaration.topics.contains { Self.reaches($0, covered) }
         }
-        return declarations.filter { declaration in
-            declaration.topics.contains { own in filters.contains { FilterRelation.overlap(own, $0) } }
+    }
+
+    func brokenFilters(reaching topics: [RuleTopic]) -> [String] { brokenFilters.filter { Self.reaches($0, topics) } }
+
+    private static func reaches(_ declared: String, _ topics: [RuleTopic]) -> Bool {
+        topics.contains { topic in
+            if case .filter(let filter) = topic { return FilterRelation.overlap(declared, filter) }
+            return topic.event != .messagePublish && topic.event.columns.contains("payload")
         }
     }
 }

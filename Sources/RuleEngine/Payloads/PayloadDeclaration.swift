@@ -1,9 +1,20 @@
 package import Buffers
+import Topics
 
 /// The format of some topics' payloads: an entry of `payloads` in a rule file.
 package final class PayloadDeclaration: Sendable {
     package enum Format: String, Sendable, CaseIterable {
         case json, protobuf, sparkplug, cbor, msgpack
+
+        /// Nil unless it is binary and needs no schema.
+        var codec: (any PayloadCodec)? {
+            switch self {
+            case .json, .protobuf: nil
+            case .sparkplug: SparkplugCodec.shared
+            case .cbor: CBORCodec.shared
+            case .msgpack: MessagePackCodec.shared
+            }
+        }
     }
 
     /// What becomes of a message that is malformed or breaks the schema.
@@ -18,6 +29,9 @@ package final class PayloadDeclaration: Sendable {
     package let schemaName: String?
     /// The full name of the protobuf message.
     package let messageName: String?
+    /// `cbor`, or `protobuf:MESSAGE:SCHEMA`. Queued rows store it, and find their codec by it whatever has become of the
+    /// declaration.
+    let formatID: String
     /// Nil for JSON.
     package let codec: (any PayloadCodec)?
     /// The JSON Schema of a JSON, CBOR or MessagePack payload.
@@ -40,18 +54,23 @@ package final class PayloadDeclaration: Sendable {
         self.onInvalid = onInvalid
         self.contentHash = contentHash
         messageName = message?.name
-        codec =
-            switch format {
-            case .json: nil
-            case .protobuf: message
-            case .sparkplug: SparkplugCodec.shared
-            case .cbor: CBORCodec.shared
-            case .msgpack: MessagePackCodec.shared
-            }
+        formatID = format.rawValue + (message.map { ":\($0.name):\(schemaName ?? "")" } ?? "")
+        codec = message ?? format.codec
     }
 
     /// Whether it applies to a topic that matches its filters. Sparkplug's STATE messages are JSON or text.
     package func covers(_ topic: Bytes) -> Bool { format != .sparkplug || !SparkplugTopic.isState(topic) }
+
+    /// Whether it applies to all topics of a filter.
+    func covers(filter: String) -> Bool {
+        guard topics.contains(where: { FilterRelation.isSubset(filter, of: $0) }) else { return false }
+        guard format == .sparkplug else { return true }
+        let mountpoint = filter.split(separator: "/", omittingEmptySubsequences: false).prefix {
+            $0 != "spBv1.0" && $0 != "#"
+        }
+        let states = (mountpoint + ["spBv1.0/STATE/+"]).joined(separator: "/")
+        return !FilterRelation.overlap(filter, states) && !FilterRelation.overlap(filter, "STATE/+")
+    }
 
     /// The type of its payloads.
     package var type: PayloadType { validator?.type ?? codec?.type ?? .any }

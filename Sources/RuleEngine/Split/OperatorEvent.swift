@@ -27,9 +27,9 @@ final class OperatorEvent: EventColumns {
         guard let declaration, let codec = declaration.codec else { return value }
         context.arena.typedPayload.keepsBytes = true
         if payloadColumns.contains(number) {
-            context.arena.declare(stored: value, codec: codec, name: declaration.name)
+            context.arena.declare(stored: value, codec: codec, name: declaration.formatID)
             for element in value.elements {
-                context.arena.declare(stored: element, codec: codec, name: declaration.name)
+                context.arena.declare(stored: element, codec: codec, name: declaration.formatID)
             }
         }
         return value

@@ -41,6 +41,7 @@ package final class Arena {
         if hasGrown { shrink() }
         typedPayload.count = -1
         typedPayload.keepsBytes = false
+        typedPayload.hasOpaque = false
         let first = chunks[0]
         next = first.baseAddress!  // our own allocation
         end = next + first.count

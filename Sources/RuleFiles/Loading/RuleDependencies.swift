@@ -44,7 +44,7 @@ struct RuleDependencies {
         let hashes =
             user.tables(among: tables.definitions.keys).compactMap { tables.definitions[$0]?.content.hash }
             + schemas.compactMap { name in definitions[name].map { "\(name):\($0.content.hash)" } }
-            + (user.compiled?.declarations.map(\.contentHash) ?? [])
+            + (user.compiled.map { $0.declarations.map(\.contentHash) + $0.brokenFilters } ?? [])
         return hashes.map { " \($0)" }.joined()
     }
 

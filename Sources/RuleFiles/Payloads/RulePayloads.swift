@@ -88,11 +88,12 @@ struct RulePayloads: Sendable {
             }
         }
         catalog =
-            declarations.isEmpty && schemas.definitions.isEmpty
+            readers.isEmpty && schemas.definitions.isEmpty
             ? .empty
             : PayloadCatalog(
                 schemas: schemas.definitions.mapValues(\.schema),
-                declarations: declarations.sorted { $0.name < $1.name }
+                declarations: declarations.sorted { $0.name < $1.name },
+                brokenFilters: brokenDeclarations.flatMap(\.filters).sorted()
             )
     }
 

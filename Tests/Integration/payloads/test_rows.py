@@ -256,11 +256,6 @@ def test_queued_rows_and_dead_letters_are_rendered_again_with_their_format(sluic
 
     broker.write_rules("r.yaml", files("/new", {}, body=body))
     broker.ask("rules reload")
-    refused = broker.ctl("dlq", "replay", check=False)
-    assert "payloads.meters, which is gone" in refused.stdout + refused.stderr
-
-    broker.write_rules("r.yaml", files("/new", body=body))
-    broker.ask("rules reload")
     broker.ctl("dlq", "replay")
     assert rows(receiver, "new", 2)[1] == {"level": 7, "again": 7, "bytes": b64(reading(7, blob=BINARY))}
 

@@ -12,19 +12,22 @@ struct TypedPayload {
     var codec: (any PayloadCodec)?
     var definitions = Value.undefined
     var decoded = Value.undefined
-    /// The name of its declaration, which a stored row needs to find the codec again.
+    /// See ``PayloadDeclaration/formatID``.
     var name = ""
     /// Further payloads of the same format, which a rule's state has kept. Meaningless while there is no first one.
     var others: [Bytes] = []
     /// See ``Arena/keepsBytes``.
     var keepsBytes = false
+    var hasOpaque = false
+    /// The hashes of the opaque payloads. Meaningless without ``hasOpaque``.
+    var opaque: Set<UInt64> = []
 }
 
 extension Arena {
     /// Gives a payload its format, until the next reset or the next such call.
     /// - Parameters:
     ///   - codec: nil for JSON.
-    ///   - name: of the declaration. Keep it for every payload whose rows may be queued.
+    ///   - name: the declaration's ``PayloadDeclaration/formatID``. Keep it for every payload whose rows may be queued.
     ///   - definitions: the message's column `sparkplug_metrics`, if it has one.
     package func declare(payload: Bytes, codec: (any PayloadCodec)?, name: String = "", definitions: Value = .undefined)
     {
@@ -51,12 +54,15 @@ extension Arena {
     }
 
     /// Ends the declarations before their bytes go away.
-    func forgetPayloads() { typedPayload.count = -1 }
+    func forgetPayloads() {
+        typedPayload.count = -1
+        typedPayload.hasOpaque = false
+    }
 
     /// Whether values may hold binary data of a typed topic or of a codec's function. JSON then has Base64 in place of a
     /// string that is not UTF-8. Other rules keep EMQX's U+FFFD.
     @inline(__always)
-    package var keepsBytes: Bool { typedPayload.count >= 0 || typedPayload.keepsBytes }
+    package var keepsBytes: Bool { typedPayload.count >= 0 || typedPayload.keepsBytes || typedPayload.hasOpaque }
 
     /// Appends a value of an evaluation as JSON.
     @inline(__always)
