@@ -1,3 +1,5 @@
+import Archive
+import Buffers
 import ConfigSchema
 import RuleEngine
 import RuleFiles
@@ -152,6 +154,32 @@ import Testing
             let loaded = RuleFileLoader.load(order, Self.options)
             #expect(loaded.definition.payloads.declarations.map(\.name) == ["b"])
             #expect(Array(loaded.broken.keys) == ["payload:a"])
+        }
+    }
+
+    @Test(arguments: ["*", "payload AS raw"])
+    func `redaction withholds the payloads of a declaration that has lost an overlap`(fields: String) throws {
+        let sets = [
+            set("payloads: {a: {topics: 't/#', format: sparkplug}}"),
+            set("payloads: {b: {topics: t/1, format: json, on_invalid: reject}}"),
+        ]
+        let resources = RuleFileLoader.load(sets, Self.options).definition.resources
+        let sql = "SELECT \(fields) FROM \"t/#\""
+        let rule = try #require(
+            CompiledRule.compile(sql: sql, id: "r", options: CompileOptions(resources: resources)).rule)
+        let redaction = Redaction(members: ["password"], userProperties: [], payloads: resources.payloads)
+        for (topic, isStored) in [("t/1", true), ("t/2", false)] {
+            let context = EvaluationContext(node: "n")
+            let rows = RowList()
+            let event = DictionaryEvent([
+                ("topic", .string(Array(topic.utf8))), ("payload", .string(Array("hunter2".utf8))),
+            ])
+            _ = rule.evaluate(event, in: context, rows: rows)
+            try #require(rows.count == 1)
+            let output = OutputBuffer()
+            _ = try ArchiveRowWriter.append(rows[0], at: 1, redaction: redaction, to: output, arena: context.arena)
+            #expect(String(decoding: output.bytes, as: UTF8.self).contains("hunter2") == isStored)
+            withExtendedLifetime((event, rule, output)) {}
         }
     }
 

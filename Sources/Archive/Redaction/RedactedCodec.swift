@@ -21,7 +21,7 @@ final class RedactedCodec: PayloadCodec {
         guard !bytes.isEmpty else { throw Self.withheld }
         let value = try base.decode(bytes, in: arena)
         guard let paths else { return value }
-        return try ValueFilter.filtered(value, paths, scratch: OutputBuffer(), arena: arena) ?? value
+        return try ValueFilter(paths, from: .plain, scratch: OutputBuffer(), arena: arena).filtered(value) ?? value
     }
 
     func check(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) { _ = try decode(bytes, in: arena) }

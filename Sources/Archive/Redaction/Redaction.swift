@@ -7,8 +7,8 @@ package struct Redaction: Sendable {
     private let paths: MemberPaths
     private let properties: [MemberName]
     private let members: [String]
-    /// Nil if no topic has a binary format, or no member is named.
-    private let payloads: PayloadCatalog?
+    private let payloads: PayloadCatalog
+    private let hasBinaryFormats: Bool
 
     /// Nil if nothing is named.
     /// - Parameter members: such as `password` or `card.number`.
@@ -17,14 +17,16 @@ package struct Redaction: Sendable {
         paths = MemberPaths(members)
         properties = userProperties.map(MemberName.init)
         self.members = members
-        self.payloads = !members.isEmpty && payloads.hasBinaryFormats ? payloads : nil
+        self.payloads = payloads
+        hasBinaryFormats = payloads.hasBinaryFormats
     }
 
     // MARK: Payloads
 
     /// Nil if no payload needs it.
     func typed(row: Value, scratch: OutputBuffer, arena: Arena) -> TypedRedaction? {
-        payloads.map { TypedRedaction(row: row, paths, $0, scratch: scratch, arena: arena) }
+        guard !members.isEmpty, hasBinaryFormats || arena.keepsBytes else { return nil }
+        return TypedRedaction(row: row, paths, payloads, scratch: scratch, arena: arena)
     }
 
     /// The names of the payload members, as an array.
@@ -59,6 +61,10 @@ package struct Redaction: Sendable {
         }
         guard column.value.kind == .object || column.value.kind == .array else {
             return try redacted(payload: column.value.bytes, scratch: scratch, arena: arena)
+        }
+        // As JSON, its byte strings would be damaged. The definitions of aliases have no values, and must keep their places.
+        if arena.keepsBytes, !members.isEmpty, !column.key.equals("sparkplug_metrics") {
+            return try ValueFilter(paths, from: .column, scratch: scratch, arena: arena).filtered(member: column)
         }
         let mark = scratch.count
         defer { scratch.truncate(to: mark) }

@@ -6,6 +6,10 @@ import RuleEngine
 enum SparkplugRedaction {
     /// Bounds the work for one name. A longer one counts as a match if it has a path's last name.
     private static let maxNameBytes = 1024
+    private static let valueKeys: [StaticString] = [
+        "value", "int_value", "long_value", "float_value", "double_value", "boolean_value", "string_value",
+        "bytes_value", "dataset_value", "template_value",
+    ]
 
     /// - Parameters:
     ///   - wire: the payload as it was sent.
@@ -15,8 +19,28 @@ enum SparkplugRedaction {
         throws(EvaluationError) -> Value?
     {
         let rest = try withoutAliasedMetrics(wire, named: named, paths, scratch, arena)
-        return try ValueFilter.filtered(rest ?? wire, paths, scratch: scratch, arena: arena, omitting: isRedacted)
-            ?? rest
+        return try ValueFilter(paths, from: .sparkplug, scratch: scratch, arena: arena).filtered(rest ?? wire) ?? rest
+    }
+
+    /// Whether the key is `value`, or that of a field on the wire from which the codec makes it.
+    static func isValue(_ key: Bytes) -> Bool { valueKeys.contains { key.equals($0) } }
+
+    /// Whether the object's value is redacted under one of its two names.
+    static func hidesValue(of object: Value, _ paths: MemberPaths, _ scratch: OutputBuffer) -> Bool {
+        guard let field = object.members.first(where: { isValue($0.key) && !$0.key.equals("value") }) else {
+            return false
+        }
+        func isRedacted(_ key: Bytes) -> Bool {
+            paths.occur(
+                in: key, as: .memberName, below: CollectionOfOne(Value.string("metrics").bytes), scratch: scratch)
+        }
+        return isRedacted(field.key) || isRedacted(Value.string("value").bytes)
+    }
+
+    /// Whether it is a decoded metric whose alias is not resolved.
+    static func hasOnlyAlias(_ object: Value) -> Bool {
+        object["name"].bytes.isEmpty && !object["alias"].isUndefined && !object["alias"].isText
+            && object.members.contains { isValue($0.key) }
     }
 
     /// An unknown alias may stand for any name, so its metric is removed too.
@@ -38,7 +62,7 @@ enum SparkplugRedaction {
     }
 
     /// Whether it is a metric or a parameter with a redacted name, or a property set or a data set that has one.
-    private static func isRedacted(_ object: Value, _ paths: MemberPaths, _ scratch: OutputBuffer, _ arena: Arena)
+    static func isRedacted(_ object: Value, _ paths: MemberPaths, _ scratch: OutputBuffer, _ arena: Arena)
         throws(EvaluationError) -> Bool
     {
         for name in object["keys"].elements where try matches(name.bytes, paths, scratch, arena) { return true }

@@ -1,8 +1,9 @@
 import Buffers
 import RuleEngine
 
-/// Redacts the payload of one row whose topic has a binary format. The payload is decoded, and stored as it was sent only if
-/// its bytes hold no more than the values that were checked. It allocates only in the arena.
+/// Redacts the payloads in one row that have a binary format. A payload is decoded, and stored as it was sent only if its
+/// bytes hold no more than the values that were checked. One whose format is unknown is withheld. It allocates only in the
+/// arena.
 struct TypedRedaction {
     /// A column that is nested deeper counts as holding the payload.
     private static let maxDepth = 256
@@ -30,6 +31,12 @@ struct TypedRedaction {
         return arena.codec(of: text) ?? (compareBytes(text, payload) == 0 ? declaration?.codec : nil)
     }
 
+    /// Whether the text is an opaque payload. A JSON object or array is valid in none of the binary formats.
+    func isWithheld(_ text: Bytes) -> Bool {
+        guard arena.isOpaque(text) else { return false }
+        return text.first != UInt8(ascii: "{") && text.first != UInt8(ascii: "[") || !MemberFilter.isJSON(text)
+    }
+
     /// - Returns: nil if the payload can be stored as it is. One that cannot be decoded or encoded becomes empty.
     func redacted(_ bytes: Bytes, as codec: any PayloadCodec) -> Value? {
         do throws(EvaluationError) {
@@ -46,17 +53,27 @@ struct TypedRedaction {
     /// Whether another column of a rule holds a payload that cannot be stored as it is.
     func isExposed(in column: Value, depth: Int = 0) -> Bool {
         guard depth < Self.maxDepth else { return true }
+        if isWithheld(column.bytes) { return true }
         if let codec = codec(of: column.bytes) { return redacted(column.bytes, as: codec) != nil }
         return column.elements.contains { isExposed(in: $0, depth: depth + 1) }
             || column.members.contains { isExposed(in: $0.value, depth: depth + 1) }
     }
 
+    /// Whether the row's own columns are those of a redacted Sparkplug metric, as with `DO item.name AS name`.
+    func isRedactedMetric(_ row: Value) throws(EvaluationError) -> Bool {
+        arena.keepsBytes ? try SparkplugRedaction.isRedacted(row, paths, scratch, arena) : false
+    }
+
     // MARK: Formats
+
+    private func filter(_ source: ValueFilter.Source) throws(EvaluationError) -> ValueFilter {
+        try ValueFilter(paths, from: source, scratch: scratch, arena: arena)
+    }
 
     /// The keys are in the bytes, so a search finds one that a repeated key hides from the decoder.
     private func redacted(selfDescribing bytes: Bytes, _ codec: any PayloadCodec) throws(EvaluationError) -> Value? {
         let value = try codec.decode(bytes, in: arena)
-        let rest = try ValueFilter.filtered(value, paths, scratch: scratch, arena: arena)
+        let rest = try filter(.plain).filtered(value)
         guard rest != nil || paths.occur(in: bytes, as: .word, below: EmptyCollection(), scratch: scratch) else {
             return nil
         }
@@ -64,14 +81,9 @@ struct TypedRedaction {
         return compareBytes(result.bytes, bytes) == 0 ? nil : result
     }
 
-    /// A `google.protobuf.Any` holds a message of an unknown type, which may have any field.
     private func encoded(protobuf bytes: Bytes, _ codec: any PayloadCodec) throws(EvaluationError) -> Value {
         let value = try codec.decode(bytes, in: arena)
-        let rest = try ValueFilter.filtered(value, paths, scratch: scratch, arena: arena) {
-            object, _, _, _ throws(EvaluationError) in
-            object.members.count == 2 && object["type_url"].isText && !object["value"].bytes.isEmpty
-        }
-        return try encoded(rest ?? value, codec)
+        return try encoded(try filter(.protobuf).filtered(value) ?? value, codec)
     }
 
     /// - Parameter codec: may know the names of aliases. They are checked, and not added to the payload.

@@ -4,31 +4,36 @@ import RuleEngine
 /// Copies a decoded payload without the redacted members, by the rules that ``MemberFilter`` has for JSON text. It allocates
 /// only in the arena.
 struct ValueFilter {
+    /// What the value was decoded from.
+    enum Source {
+        /// A format whose members are all named by their keys.
+        case plain
+        case protobuf
+        /// The fields on the wire, in which a metric with an alias may have a known name.
+        case sparkplug
+        /// Any of them, by a rule.
+        case column
+    }
+
     private let paths: MemberPaths
-    private let isOmitted: (_ object: Value, MemberPaths, OutputBuffer, Arena) throws(EvaluationError) -> Bool
+    private let source: Source
     private let scratch: OutputBuffer
     private let arena: Arena
     /// The path to the current member.
     private let keys: UnsafeMutableBufferPointer<Bytes>
 
-    /// - Parameters:
-    ///   - scratch: its end is used and given back.
-    ///   - isOmitted: whether an object is removed as a whole, for a format in which names are values.
-    /// - Returns: nil if nothing is to be removed.
-    static func filtered(
-        _ value: Value, _ paths: MemberPaths, scratch: OutputBuffer, arena: Arena,
-        omitting isOmitted: @escaping (Value, MemberPaths, OutputBuffer, Arena) throws(EvaluationError) -> Bool = {
-            _, _, _, _ throws(EvaluationError) in false
-        }
-    ) throws(EvaluationError) -> Value? {
-        let keys = try arena.allocate(Bytes.self, count: JSON.maximumDepth + 1)
-        let filter = ValueFilter(paths: paths, isOmitted: isOmitted, scratch: scratch, arena: arena, keys: keys)
-        return try filter.filtered(value, depth: 0)
+    /// - Parameter scratch: its end is used and given back.
+    init(_ paths: MemberPaths, from source: Source, scratch: OutputBuffer, arena: Arena) throws(EvaluationError) {
+        self.paths = paths
+        self.source = source
+        self.scratch = scratch
+        self.arena = arena
+        keys = try arena.allocate(Bytes.self, count: JSON.maximumDepth + 1)
     }
 
     /// - Parameter depth: the number of objects around the value.
     /// - Returns: nil if it stays as it is; undefined if it is removed.
-    private func filtered(_ value: Value, depth: Int) throws(EvaluationError) -> Value? {
+    func filtered(_ value: Value, depth: Int = 0) throws(EvaluationError) -> Value? {
         switch value.kind {
         case .string: return try filtered(text: value.bytes, depth: depth)
         case .array:
@@ -37,15 +42,30 @@ struct ValueFilter {
             }.map(Value.array)
         case .object:
             guard depth < keys.count else { throw .depthLimit }
-            if try isOmitted(value, paths, scratch, arena) { return .undefined }
-            return try Self.changed(value.members, in: arena) { member throws(EvaluationError) in
-                try filtered(member, depth: depth).map { $0.isUndefined ? nil : Member(key: member.key, value: $0) }
+            if try isOmitted(value) { return .undefined }
+            let hidesValue = mayHaveMetrics && SparkplugRedaction.hidesValue(of: value, paths, scratch)
+            return try Self.changed(value.members, in: arena) { member throws(EvaluationError) -> Member?? in
+                if hidesValue, SparkplugRedaction.isValue(member.key) { return .some(nil) }
+                return try filtered(member: member, depth: depth).map {
+                    $0.isUndefined ? nil : Member(key: member.key, value: $0)
+                }
             }.map(Value.object)
         default: return nil
         }
     }
 
-    private func filtered(_ member: Member, depth: Int) throws(EvaluationError) -> Value? {
+    private var mayHaveMetrics: Bool { source == .sparkplug || source == .column }
+
+    /// Whether an object is removed as a whole.
+    private func isOmitted(_ object: Value) throws(EvaluationError) -> Bool {
+        guard source != .plain else { return false }
+        // A `google.protobuf.Any` holds a message of an unknown type, which may have any field.
+        if object.members.count == 2, object["type_url"].isText, !object["value"].bytes.isEmpty { return true }
+        if source == .column, SparkplugRedaction.hasOnlyAlias(object) { return true }
+        return mayHaveMetrics ? try SparkplugRedaction.isRedacted(object, paths, scratch, arena) : false
+    }
+
+    func filtered(member: Member, depth: Int = 0) throws(EvaluationError) -> Value? {
         if paths.occur(in: member.key, as: .memberName, below: keys[..<depth], scratch: scratch) { return .undefined }
         keys[depth] = member.key
         return try filtered(member.value, depth: depth + 1)

@@ -23,12 +23,14 @@ package struct ArchiveRowWriter {
         // The members without a column are collected at the output's end, and then become one text.
         let mark = output.count
         let typed = redaction?.typed(row: row, scratch: output, arena: arena)
+        let isRedactedMetric = try typed?.isRedactedMetric(row) == true
         for member in row.members where !writer.take(member) {
-            if typed?.isExposed(in: member.value) == true {
+            if isRedactedMetric || typed?.isExposed(in: member.value) == true {
                 writer.isRedacted = true
                 continue
             }
-            try appendDetail(member.key, writer.redacted(member, redaction, scratch: output, arena), to: output, mark)
+            let value = try writer.redacted(member, redaction, scratch: output, arena)
+            try appendDetail(member.key, value, keepsBytes: arena.keepsBytes, to: output, mark)
         }
         if let redaction, writer.hasContent { try writer.redactContent(redaction, typed, scratch: output, arena) }
         try writer.appendDetails(to: output, mark, arena)
@@ -63,6 +65,8 @@ package struct ArchiveRowWriter {
         case UInt8(ascii: "q") where key.equals("qos"): qos = value
         case UInt8(ascii: "f") where key.equals("flags"): flags = value
         case UInt8(ascii: "r") where key.equals("reason") || key.equals("reason_code") || key.equals("result"):
+            // A fault names parts of the payload, and viewers see the column. The members are sorted by their keys.
+            if event.bytes.equals("schema.validation_failed") { return false }
             reason = value
         default:
             return key.equals("timestamp") || key.equals("node") || key.equals("metadata")
@@ -103,13 +107,17 @@ package struct ArchiveRowWriter {
         properties = try redacted(properties: properties, redaction, scratch: scratch, arena)
         // In a message's row, only a rule sets the reason. An event's may be `bad_username_or_password`.
         if event.bytes.isEmpty || event.bytes.equals("message.publish"),
-            let rest = try redaction.redacted(payload: reason.bytes, scratch: scratch, arena: arena)
+            let rest =
+                try typed?.isExposed(in: reason) == true
+                ? .emptyString : redaction.redacted(payload: reason.bytes, scratch: scratch, arena: arena)
         {
             reason = rest
             isRedacted = true
         }
         let rest: Value?
-        if let typed, let codec = typed.codec(of: payload.bytes) {
+        if typed?.isWithheld(payload.bytes) == true {
+            rest = .emptyString
+        } else if let typed, let codec = typed.codec(of: payload.bytes) {
             rest = typed.redacted(payload.bytes, as: codec)
             if rest?.bytes.isEmpty == false { redactedMembers = try redaction.memberNames(in: arena) }
         } else {
@@ -139,14 +147,17 @@ package struct ArchiveRowWriter {
         output.append(UInt8(ascii: "\""))
     }
 
-    private static func appendDetail(_ key: Bytes, _ value: Value, to output: OutputBuffer, _ mark: Int)
+    private static func appendDetail(
+        _ key: Bytes, _ value: Value, keepsBytes: Bool = false, to output: OutputBuffer, _ mark: Int
+    )
         throws(EvaluationError)
     {
         guard !isEmpty(value) else { return }
         output.append(UInt8(ascii: output.count == mark ? "{" : ","))
         JSON.appendString(key, to: output)
         output.append(UInt8(ascii: ":"))
-        try JSON.append(value, to: output, undefinedAs: .null, limit: EvaluationLimits.maxRowBytes)
+        try JSON.append(
+            value, to: output, undefinedAs: .null, keepsBytes: keepsBytes, limit: EvaluationLimits.maxRowBytes)
     }
 
     /// Such as `{"User-Property": {}}`.

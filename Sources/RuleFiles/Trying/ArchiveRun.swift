@@ -1,3 +1,4 @@
+import Archive
 package import Buffers
 import RuleEngine
 
@@ -9,7 +10,7 @@ package struct ArchiveRun {
         package let text: String
     }
 
-    /// What it came to so far. messages = refused + unmatched + passed + not selected + failed.
+    /// What it came to so far. messages = refused + unmatched + skipped + passed + not selected + failed.
     package struct Summary: Sendable {
         /// Lines that are events.
         package fileprivate(set) var messages = 0
@@ -21,6 +22,8 @@ package struct ArchiveRun {
         package fileprivate(set) var checks: [CheckTally] = []
         /// Those that FROM takes.
         package fileprivate(set) var matched = 0
+        /// Those among them that the rule would misread; see ``RedactionLoss``.
+        package fileprivate(set) var skipped = 0
         /// Those that gave a row, or that a stateful rule's statement selected.
         package fileprivate(set) var passed = 0
         package fileprivate(set) var rows = 0
@@ -115,15 +118,15 @@ package struct ArchiveRun {
             guard !text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }) else { return }
             arena.reset()
             try event.read(text, in: arena)
-            try event.encodePayload(by: tried.rule.options.resources.payloads, in: arena)
-            evaluate()
+            evaluate(misfit: event.encodePayload(by: tried.rule.options.resources.payloads, in: arena))
         } catch {
             summary.badLines += 1
             bad(file, line, error.reason)
         }
     }
 
-    private mutating func evaluate() {
+    /// - Parameter misfit: set if the line has a decoded payload that cannot be encoded.
+    private mutating func evaluate(misfit: OfflineChecks.Verdict?) {
         let offline = offline
         summary.messages += 1
         // Every line shows that the broker ran, whatever its topic. One without a time must not move a state's clock.
@@ -139,10 +142,14 @@ package struct ArchiveRun {
             }
             if isGap { summary.gaps += 1 }
         }
-        guard passesChecks(), tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
+        guard passesChecks(misfit), tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
             return
         }
         summary.matched += 1
+        if let fault = misfit?.fault { return receive(.failure(.encodePayload(fault))) }
+        guard event.loss(under: tried.rule.options.resources.payloads, in: arena) == nil else {
+            return summary.skipped += 1
+        }
         let before = (summary: summary, bytes: output.count)
         let isSelected = offline.feed(event) { output, _ in receive(output) }
         if summary.failed == before.summary.failed {
@@ -156,8 +163,9 @@ package struct ArchiveRun {
     }
 
     /// Each check counts the message, also if an earlier one has refused it.
-    private mutating func passesChecks() -> Bool {
-        let verdicts = checks.verdicts(on: event, event.kind)
+    private mutating func passesChecks(_ misfit: OfflineChecks.Verdict?) -> Bool {
+        let verdicts =
+            misfit.map { event.kind == .messagePublish ? [$0] : [] } ?? checks.verdicts(on: event, event.kind)
         guard !verdicts.isEmpty else { return true }
         guard !event.isRedacted else {
             summary.redacted += 1

@@ -1,3 +1,4 @@
+package import Archive
 package import Buffers
 package import RuleEngine
 
@@ -22,6 +23,7 @@ package final class ArchivedEvent: EventColumns {
     private static let encoding = Column("payload_encoding")
     private static let (detail, retain, reason) = (Column("detail"), Column("retain"), Column("reason"))
     private static let redacted = Column("redacted")
+    private static let redactedMembers = Column("redacted_members")
     private static let reasonColumns: [EventName: Column] = [
         .clientConnack: Column("reason_code"), .clientCheckAuthnComplete: Column("reason_code"),
         .clientCheckAuthzComplete: Column("result"),
@@ -40,6 +42,10 @@ package final class ArchivedEvent: EventColumns {
     package func isTaken(by rule: CompiledRule) -> Bool { rule.listens(to: kind, topic: topic, source: source) }
 
     package func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
+        self[column]
+    }
+
+    private subscript(column: Column) -> Value {
         for index in present.indices where present[index] == column { return values[index] }
         return .undefined
     }
@@ -94,16 +100,26 @@ package final class ArchivedEvent: EventColumns {
     }
 
     /// Whether the archive has removed a part of the message.
-    var isRedacted: Bool { present.firstIndex(of: Self.redacted).map { values[$0].isTrue } ?? false }
+    package var isRedacted: Bool { self[Self.redacted].isTrue }
+
+    /// Nil unless a rule would misread the payload, because of its redaction.
+    package func loss(under catalog: PayloadCatalog, in arena: Arena) -> RedactionLoss? {
+        guard isRedacted, !topic.isEmpty, self[.payload].isText, kind.columns.contains("payload"),
+            let declaration = catalog.declaration(for: topic)
+        else { return nil }
+        return RedactionLoss(of: self[.payload].bytes, members: self[Self.redactedMembers], declaration, in: arena)
+    }
 
     /// Gives a payload that the line has decoded the binary format of its topic, if that has one.
-    func encodePayload(by catalog: PayloadCatalog, in arena: Arena) throws(BadLine) {
-        guard let structure, !catalog.declarations.isEmpty, let codec = catalog.declaration(for: topic)?.codec,
+    /// - Returns: the declaration's verdict if the payload does not fit, so that the event has no valid one.
+    func encodePayload(by catalog: PayloadCatalog, in arena: Arena) -> OfflineChecks.Verdict? {
+        guard let structure, let declaration = catalog.declaration(for: topic), let codec = declaration.codec,
             let place = present.firstIndex(of: .payload)
-        else { return }
+        else { return nil }
         do throws(EvaluationError) { values[place] = try codec.encoded(structure, in: arena) } catch {
-            throw BadLine(reason: "its payload does not fit the topic's format: \(PayloadFault(error))")
+            return OfflineChecks.Verdict(declaration, PayloadFault(error))
         }
+        return nil
     }
 
     /// Lines of a file have mostly the same members.

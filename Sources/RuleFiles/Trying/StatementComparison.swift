@@ -1,3 +1,4 @@
+import Archive
 import Buffers
 import RuleEngine
 
@@ -45,7 +46,11 @@ package final class StatementComparison {
             return compare(id: event.text(of: .id), topic: event.text(of: .topic)) { rule, run, receive in
                 run.context.random = RandomSource(seed: seed)
                 run.advance(to: Int64(event.timestamp ?? 0) * 1_000_000, receive)
-                if rule.listens(to: event.kind, topic: event.topic, source: event.source) { run.feed(event, receive) }
+                guard event.isTaken(by: rule) else { return }
+                if let loss = event.loss(under: rule.options.resources.payloads, in: arena) {
+                    return receive(.failure(.rejected(name: "redacted", reason: loss.explanation)), event)
+                }
+                run.feed(event, receive)
             }
         }
     }

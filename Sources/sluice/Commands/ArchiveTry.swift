@@ -133,6 +133,10 @@ struct ArchiveTry {
             for fault in check.firstFaults { text += "\n    \(fault.file):\(fault.line): \(fault.text)" }
         }
         if summary.redacted > 0 { text += "\nnote: \(summary.redacted) redacted messages were not checked" }
+        if summary.skipped > 0 {
+            text +=
+                "\nnote: the rule skipped \(summary.skipped) redacted messages, since it would read the removed parts as zeros"
+        }
         return text
     }
 
@@ -161,6 +165,7 @@ struct ArchiveTry {
         if !summary.checks.isEmpty {
             report["refused"] = .integer(summary.refused)
             report["redacted"] = .integer(summary.redacted)
+            report["skipped"] = .integer(summary.skipped)
             report["checks"] = .array(summary.checks.map { object(ofCheck: $0) })
         }
         return report.text

@@ -29,7 +29,7 @@ final class Backfill {
     private var saved: BackfillProgress
     private var pace: Pace
     /// The rows since the last checkpoint.
-    private var read: (last: ArchivePosition?, taken: Int, damaged: Int, redacted: Int) = (nil, 0, 0, 0)
+    private var read: (last: ArchivePosition?, taken: Int, skipped: Int, redacted: Int) = (nil, 0, 0, 0)
     private var paced = 0
     /// The last messages that the actions have republished. The next ones probably have the same subscribers.
     private var republished: [(topic: String, bytes: Int)] = []
@@ -144,7 +144,7 @@ final class Backfill {
                 try stopAtGap(before: match.position.time)
                 let isInPeriod = !isBeforePeriod && match.position.time < saved.period.until
                 if isInPeriod {
-                    let handled = job.progress.handled + read.taken + read.damaged
+                    let handled = job.progress.handled + read.taken + read.skipped
                     guard handled < job.progress.request.limit ?? .max else { return match.position.time }
                     try waitForTurn(of: match)
                 }
@@ -203,9 +203,9 @@ final class Backfill {
         case .taken(let isRedacted) where isInPeriod:
             read.taken += 1
             if isRedacted { read.redacted += 1 }
-        case .damaged where isInPeriod:
-            read.damaged += 1
-            job.progress.add(notes: ["a row is damaged, and the results lack its message"])
+        case .skipped(let reason) where isInPeriod:
+            read.skipped += 1
+            job.progress.add(notes: ["\(reason), and the results lack its message"])
         default: break
         }
     }
@@ -235,7 +235,7 @@ final class Backfill {
         var progress = job.progress
         if let last = read.last { try progress.advance(to: last) }
         progress.record.replayed += read.taken
-        progress.record.skipped += read.damaged
+        progress.record.skipped += read.skipped
         progress.record.redacted = (progress.record.redacted ?? 0) + read.redacted
         (progress.record.backfill, progress.backfill) = (counts, saved)
         job.progress = progress

@@ -1,3 +1,4 @@
+import Archive
 import Buffers
 import RuleEngine
 import RuleFiles
@@ -15,12 +16,11 @@ final class BackfillState {
         fileprivate var bytes = 0
     }
 
-    enum Outcome { case ignored, taken(isRedacted: Bool), damaged }
+    enum Outcome { case ignored, taken(isRedacted: Bool), skipped(reason: String) }
 
     private static let maxOutputBytes = 1 << 20
     /// Of one call, so that a long time without results does not delay a cancellation.
     private static let maxSteps = 10_000
-    private static let redacted = Column("redacted")
 
     var period: BackfillPeriod
     /// Its owner counts the results.
@@ -121,8 +121,11 @@ final class BackfillState {
         let line = Array(json.utf8)
         return line.withUnsafeBytes { bytes in
             eventArena.reset()
-            guard (try? event.read(bytes, in: eventArena)) != nil else { return .damaged }
+            guard (try? event.read(bytes, in: eventArena)) != nil else { return .skipped(reason: "a row is damaged") }
             guard event.isTaken(by: state.rule.compiled) else { return .ignored }
+            if let loss = event.loss(under: state.rule.compiled.options.resources.payloads, in: eventArena) {
+                return .skipped(reason: loss.explanation)
+            }
             do throws(EvaluationError) {
                 let inputs = try inputs()
                 inputs.withUnsafeBytes { inputs in
@@ -132,7 +135,7 @@ final class BackfillState {
                     }
                 }
             } catch { if isInPeriod { count(error) } }
-            return .taken(isRedacted: (try? event.value(of: Self.redacted, in: context))?.isTrue == true)
+            return .taken(isRedacted: event.isRedacted)
         }
     }
 

@@ -1,3 +1,4 @@
+import Archive
 import Broker
 import Buffers
 import ConfigSchema
@@ -37,6 +38,7 @@ struct ReplayTarget: Sendable {
     private let passesRules: Bool
     private let node: BrokerNode
     private let runtime: SinkRuntime
+    private let rules: RuleDeployment
 
     init(_ request: ReplayRequest, _ plane: ControlPlane) throws(ControlError) {
         switch (request.toTopic, request.toAction, request.toRule) {
@@ -53,6 +55,7 @@ struct ReplayTarget: Sendable {
         (keepsRetain, passesRules, node, runtime) = (
             request.keepRetain == true, request.throughRules == true, plane.node, plane.rules.active.runtime
         )
+        rules = plane.rules
         guard request.toTopic != nil || !keepsRetain && !passesRules else {
             throw ControlError(.invalid, "keep_retain and through_rules apply only to a topic target")
         }
@@ -182,6 +185,7 @@ struct ReplayTarget: Sendable {
         -> MessageReplayer.Original
     {
         guard var message = row.original else { throw ControlError(.rejected, "a payload is damaged") }
+        if row.isRedacted, let loss = loss(of: json, arena) { throw ControlError(.rejected, loss.explanation) }
         message.draft.properties.userProperties.append(
             .init(name: "sluice-replay-of", value: "\(row.id) \(Timestamp.rfc3339(milliseconds: row.timestamp))"))
         guard case .topic(let template) = kind else { return message }
@@ -195,5 +199,22 @@ struct ReplayTarget: Sendable {
         (message.draft.isRetained, message.draft.bypassesRules) = (row.retain && keepsRetain, true)
         if let problem = injector.problem(with: message.draft) { throw ControlError(.rejected, problem) }
         return message
+    }
+
+    /// Nil if the target may get the redacted row. Subscribers get what remains of a payload.
+    private func loss(of json: String, _ arena: Arena) -> RedactionLoss? {
+        let definitions = rules.definitions
+        return Array(json.utf8).withUnsafeBytes { line -> RedactionLoss? in
+            arena.reset()
+            let event = ArchivedEvent()
+            guard (try? event.read(line, in: arena)) != nil else { return .payload }
+            let loss = event.loss(under: definitions.payloads, in: arena)
+            switch kind {
+            case .topic where loss == .field && !passesRules: return nil
+            case .rule(let id) where definitions.rules.contains { $0.id == id && !event.isTaken(by: $0.compiled) }:
+                return nil
+            default: return loss
+            }
+        }
     }
 }
