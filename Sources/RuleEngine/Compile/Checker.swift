@@ -96,6 +96,9 @@ struct Checker {
         }
         events.formUnion(topics.map(\.event))
         for event in events { known.formUnion(event.columns) }
+        if !events.isDisjoint(with: [.messagePublish, .bridgeMessage]) {
+            known.formUnion(resources.payloads.addedColumns)
+        }
         known.insert("metadata")
         return topics
     }

@@ -35,6 +35,11 @@ package final class PayloadCatalog: @unchecked Sendable {
 
     package var hasBinaryFormats: Bool { declarations.contains { $0.codec != nil } }
 
+    /// The columns that published messages and those of sources may have because of these declarations.
+    package var addedColumns: [String] {
+        declarations.contains { $0.format == .sparkplug } ? ["sparkplug_metrics"] : []
+    }
+
     package func declaration(for topic: Bytes) -> PayloadDeclaration? {
         var position = -1
         index.match(topic) { position = $0.pointee }

@@ -41,6 +41,8 @@ struct RuleReader {
             compile($0, StateReader.options(of: node, resources: dependencies.resources))
         }
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
+        // Rows that have `metadata` come from a `*`, which copies these columns too.
+        if outputs?.contains("metadata") == true { outputs?.formUnion(dependencies.resources.payloads.addedColumns) }
         outputs?.formUnion(StateReader.addedOutputs(of: node))
         let uses = rule.items.compactMap { use($0) }
         let cases = self.tests(tests, of: compiled)
