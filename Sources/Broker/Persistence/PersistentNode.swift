@@ -204,6 +204,10 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
                 let message = received.makeMessage()
                 let outcome = retained.store(message, stamp: stamp, wall: wall) {
                     persist { tables throws(StorageError) in try tables.save(message, origin: stamp.origin) }
+                } discard: {
+                    _ = persist { tables throws(StorageError) in
+                        try tables.delete(received.topic, stamp: nil, existed: true)
+                    }
                 }
                 if case .refused = outcome { missesRetained.store(true, ordering: .relaxed) }
             case .deleted(let topic, let stamp):

@@ -101,9 +101,12 @@ final class RetainedStore: Sendable {
     ///   - stamp: of another node's client that set it; nil for one of this node.
     ///   - wall: milliseconds since 1970.
     ///   - persist: writes it to the disk, under the lock so that both are in the same order; false refuses it.
+    ///   - discard: removes the previous message from the disk, under the lock. It is called if another node's
+    ///     ``BirthRecord`` cannot be stored, since the previous one would give wrong names. Other nodes keep the new one.
     /// - Returns: `full` when the topic has none yet and there are as many as may be, and when there is no room for the message.
     func store(
-        _ message: Message, stamp: RetainedStamp? = nil, wall: Int64, persist: () -> Bool = { true }
+        _ message: Message, stamp: RetainedStamp? = nil, wall: Int64, persist: () -> Bool = { true },
+        discard: () -> Void = {}
     ) -> Outcome {
         let levels = Self.levels(of: message.view.topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
@@ -124,6 +127,13 @@ final class RetainedStore: Sendable {
                 let outcome = place(message, levels, &state, persist)
                 if case .stored = outcome { return outcome }
                 state.replica?.revert(message.view.topic, to: before)
+                if BirthRecord.isRecord(message.view.topic),
+                    Self.remove(levels[...], below: state.root, only: nil, &state)
+                {
+                    state.replica?.expire(message.view.topic)
+                    noteChange(of: message.view.topic)
+                    discard()
+                }
                 return outcome
             }
         }

@@ -82,6 +82,8 @@ struct LinkReceiver {
                 let message = received.makeMessage()
                 let outcome = store.store(message, stamp: stamp, wall: wall) {
                     shard.persistence?.save(retained: message, origin: stamp.origin).contains(.refused) != true
+                } discard: {
+                    _ = shard.persistence?.deleteRetained(received.topic, stamp: nil, existed: true)
                 }
                 switch outcome {
                 case .stored, .older: break
