@@ -173,7 +173,7 @@ package struct MessageReplayer: Sendable {
                 }
             }
             receipt.sinks = if case .sink(let worker) = target { [worker] } else { used.values.flatMap(\.workers) }
-            return shard.pipeline.publishDeferred()
+            return shard.pipeline.publishReplayed()
         }
     }
 
@@ -186,7 +186,7 @@ package struct MessageReplayer: Sendable {
             stage.pending.stateInputs.bypassed = []
             let counters = stage.replayer.replay(results, through: rule)
             receipt.republished = stage.deferred.outlines
-            let derived = shard.pipeline.publishDeferred()
+            let derived = shard.pipeline.publishReplayed()
             stage.window.evaluateBacklog()
             receipt.sinks = rule.workers
             receipt.error = counters.lastFailure?.error.name

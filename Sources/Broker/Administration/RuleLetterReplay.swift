@@ -109,11 +109,19 @@ package struct RuleLetterReplay {
         guard room > 0, rule.state?.refusesMessages != true else { return finish(.postponed) }
         shard.pipeline.publishEvents()
         var outcomes: [RuleReplayer.Outcome] = []
+        var derived = PublishPipeline.Outcome()
         for letter in letters where room > 0 {
-            outcomes.append(stage.replayer.replay(letter, through: rule))
+            var outcome = stage.replayer.replay(letter, through: rule)
+            let republished = shard.pipeline.publishReplayed(after: derived.storage)
+            if case .replayed = outcome, let rejection = republished.rejection {
+                outcome = .stays(
+                    "a republish of the rule \(rule.id) was rejected, because \(rejection.explanation); "
+                        + "correct the rule, or purge the dead letters")
+            }
+            outcomes.append(outcome)
+            derived.add(derived: republished)
             room -= letter.frame.count
         }
-        let derived = shard.pipeline.publishDeferred()
         shard.admission.charge(derived.obstacle, to: .replay(ruleID: rule.id))
         stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.handOver()

@@ -223,6 +223,7 @@ final class PublishHandler {
         if congestion.mayRefuseMessages, packet.qos != .atMostOnce,
             wouldBeRefused(packet, on: dueAt == nil ? route.takeUnretainedValue() : nil, session)
         {
+            payloads.noteRefused(message, on: route.takeUnretainedValue())
             return refuseUnstored(packet, session, connection)
         }
         connection.reader.countMessage(qos: packet.qos.rawValue)

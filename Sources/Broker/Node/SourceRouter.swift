@@ -73,6 +73,7 @@ struct SourceRouter: SourceHost {
         guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages else { return done(.postponed) }
         shard.pipeline.publishEvents()
         let event = SourceEvent(messages, time: shard.runtime)
+        if messages.followsGap { shard.payloads.noteGap(inSource: event.sender) }
         let end = min(messages.count, maxMessagesPerTick)
         var count = 0
         var bytes = 0
@@ -122,7 +123,7 @@ struct SourceRouter: SourceHost {
         if shard.routes.followsBirths, SparkplugTopic(packet.topic) != nil,
             case let route = shard.routes.route(for: packet.topic).takeUnretainedValue(), route.needsBirths
         {
-            let aliases = shard.payloads.resolveAliases(of: message, on: route, source: event.sender)
+            let aliases = shard.payloads.checkAndResolveAliases(of: message, on: route, source: event.sender)
             event.definitions = aliases.definitions
             effects.formUnion(aliases.storage)
         }

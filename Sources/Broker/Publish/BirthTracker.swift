@@ -12,6 +12,7 @@ final class BirthTracker {
         var definitions = Value.undefined
         /// To be reported. The message is published regardless.
         var fault: PayloadFault?
+        /// Never a refusal.
         var storage: StorageEffect = []
     }
 
@@ -34,8 +35,21 @@ final class BirthTracker {
     /// - Parameter source: see ``BirthRecord/appendTopic(for:source:to:)``.
     func follow(_ message: MessageView, source: Bytes) -> Outcome {
         guard let topic = readKey(of: message, source: source) else { return Outcome() }
+        guard topic.isBirth else { return resolve(message) }
+        var outcome = replace(topic, by: message)
+        outcome.storage.subtract([.refused, .noRoom])
+        return outcome
+    }
+
+    /// For a published message that may still be rejected. It changes no birth.
+    /// - Returns: see ``Outcome/definitions``.
+    func definitions(of message: MessageView) -> Value {
+        guard readKey(of: message, source: Bytes(start: nil, count: 0))?.isBirth == false else { return .undefined }
+        return resolve(message).definitions
+    }
+
+    private func resolve(_ message: MessageView) -> Outcome {
         arena.reset()
-        if topic.isBirth { return replace(topic, by: message) }
         let birth = cache.birth(at: key.bytes, scratch: arena)
         // The declaration's check reports a malformed payload.
         guard let resolution = try? SparkplugResolution(of: message.payload, birth: birth, in: arena) else {
@@ -48,6 +62,13 @@ final class BirthTracker {
     func skip(_ message: MessageView, source: Bytes) {
         guard let topic = readKey(of: message, source: source), topic.isBirth, isKeyValid else { return }
         _ = deleteDevices(of: topic, qos: 0).union(deleteRecord(qos: 0))
+    }
+
+    /// - Returns: the number of births.
+    func deleteAll(ofSource source: Bytes) -> Int {
+        key.removeAll()
+        BirthRecord.appendPrefix(source: source, to: key)
+        return deleteRecords(matching: "#", qos: 0).count
     }
 
     private func readKey(of message: MessageView, source: Bytes) -> SparkplugTopic? {
@@ -69,6 +90,7 @@ final class BirthTracker {
         var outcome = Outcome(storage: deleteDevices(of: topic, qos: qos))
         let definitions = OutputBuffer()
         defer { withExtendedLifetime(definitions) {} }
+        arena.reset()
         do throws(EvaluationError) {
             try SparkplugBirth.appendDefinitions(of: message.payload, to: definitions, scratch: arena)
         } catch {
@@ -96,13 +118,19 @@ final class BirthTracker {
 
     /// An NBIRTH begins a session, in which each device is born again, perhaps with other aliases.
     private func deleteDevices(of topic: SparkplugTopic, qos: UInt8) -> StorageEffect {
-        guard !topic.isOfDevice else { return [] }
+        topic.isOfDevice ? [] : deleteRecords(matching: "/+", qos: qos).effect
+    }
+
+    /// - Parameter suffix: of the filter, which begins with ``key``.
+    private func deleteRecords(matching suffix: String, qos: UInt8) -> (count: Int, effect: StorageEffect) {
+        var count = 0
         var effect: StorageEffect = []
-        (Array(key.bytes) + "/+".utf8).withUnsafeBytes { filter in
+        (Array(key.bytes) + suffix.utf8).withUnsafeBytes { filter in
             store.match(filter, now: 0) { record in
                 withExtendedLifetime(record) { effect.formUnion(retained.delete(record.view.topic, qos: qos)) }
+                count += 1
             }
         }
-        return effect
+        return (count, effect)
     }
 }

@@ -8,6 +8,9 @@ import RuleEngine
 ///
 /// It uses the rules' arena and raises their events, so it is never called during an evaluation.
 final class PayloadStage {
+    /// Set while a replay's messages are published. They are past, so they neither change the births nor get their names.
+    var isReplaying = false
+
     private let context: ShardContext
     private let routes: RouteResolver
     private let evaluation: EvaluationContext
@@ -46,9 +49,10 @@ final class PayloadStage {
         -> CheckFailure?
     {
         context.assertConfined()
-        // It deletes the topic's retained message. [MQTT-3.3.1-6]
-        guard !message.traits.isRetained || !message.payload.isEmpty else { return nil }
+        guard !deletesRetained(message) else { return nil }
         hasFault = false
+        let needsNames = checks.members.count > 1 && checks.sparkplug != nil && !isReplaying
+        event.definitions = needsNames ? births.definitions(of: message) : .undefined
         for member in checks.members {
             if member.check.declaration?.covers(message.topic) == false { continue }
             member.counters.checked.add(1)
@@ -59,11 +63,16 @@ final class PayloadStage {
             guard action != .pass else { continue }
             context.counters.validationFailed.add(1)
             drops.dropped(message, reason: .validationFailed)
-            if route.needsBirths { births.skip(message, source: Bytes(start: nil, count: 0)) }
+            noteRefused(message, on: route)
             return failure
         }
         if hasFault { context.counters.validationFailed.add(1) } else { context.counters.validationSucceeded.add(1) }
         return nil
+    }
+
+    /// Such a message is not checked. [MQTT-3.3.1-6]
+    private func deletesRetained(_ message: MessageView) -> Bool {
+        message.traits.isRetained && message.payload.isEmpty
     }
 
     private func fault(of message: MessageView, under check: InstalledCheck) -> PayloadFault? {
@@ -83,7 +92,8 @@ final class PayloadStage {
     func resolveAliases(of message: MessageView, on route: Route, source: Bytes = Bytes(start: nil, count: 0))
         -> BirthTracker.Outcome
     {
-        let declared = route.checks?.declaration?.format == .sparkplug ? route.checks?.members.first : nil
+        guard !isReplaying else { return BirthTracker.Outcome() }
+        let declared = route.checks?.sparkplug
         guard declared != nil || routes.declaresSparkplug else {
             births.skip(message, source: source)
             return BirthTracker.Outcome()
@@ -94,6 +104,35 @@ final class PayloadStage {
             report(failure, of: message, to: declared.counters, on: route)
         }
         return outcome
+    }
+
+    /// The same for a source's message, which the declaration has not checked yet. A fault refuses nothing.
+    func checkAndResolveAliases(of message: MessageView, on route: Route, source: Bytes) -> BirthTracker.Outcome {
+        if let declared = route.checks?.sparkplug, !deletesRetained(message) {
+            declared.counters.checked.add(1)
+            if let fault = fault(of: message, under: declared.check) {
+                let failure = CheckFailure(check: declared.check, fault: fault, action: .pass)
+                report(failure, of: message, to: declared.counters, on: route)
+            }
+        }
+        return resolveAliases(of: message, on: route, source: source)
+    }
+
+    /// If the message is a birth, its edge node may use the new aliases regardless.
+    func noteRefused(_ message: MessageView, on route: Route) {
+        guard route.needsBirths, !message.traits.bypassesHooks, !isReplaying else { return }
+        births.skip(message, source: Bytes(start: nil, count: 0))
+    }
+
+    /// The source may have missed messages. Any of them may have been a birth, and no later message tells.
+    func noteGap(inSource source: Bytes) {
+        guard case let count = births.deleteAll(ofSource: source), count > 0 else { return }
+        context.lines.warning(
+            "A source may have missed Sparkplug births, so its aliases are unknown. Ask its edge nodes for a rebirth.",
+            metadata: [
+                "source.id": "\(String(decoding: source.dropFirst(RuleTopic.sourcePrefix.utf8.count), as: UTF8.self))",
+                "source.births": "\(count)",
+            ])
     }
 
     // MARK: Reports

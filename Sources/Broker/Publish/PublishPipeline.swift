@@ -13,12 +13,12 @@ final class PublishPipeline {
         /// What a derived message has met, and its producer has to wait for.
         var obstacle: PublishAdmission.Obstacle?
         var storage: StorageEffect = []
+        /// Of the message itself. That of a derived message is the failure of the action that has made it.
         var rejection: MessageRejection?
 
         mutating func add(derived: Outcome) {
             if let met = derived.obstacle { obstacle = PublishAdmission.Obstacle.longer(obstacle, met) }
             storage.formUnion(derived.storage)
-            rejection = rejection ?? derived.rejection
         }
     }
 
@@ -159,6 +159,8 @@ final class PublishPipeline {
         queuing: Congestion.Queuing = .paced, chargedTo producer: PublishAdmission.Producer? = nil
     ) -> Outcome {
         if let origin { rules.tracer.note(message.header.id, from: origin) }
+        let wasReplaying = exchange(&payloads.isReplaying, with: handling == .replayed)
+        defer { payloads.isReplaying = wasReplaying }
         let outer = exchange(&congestion.queuing, with: queuing)
         var outcome = publishOne(message, as: handling)
         congestion.queuing = outer
@@ -176,13 +178,22 @@ final class PublishPipeline {
     @inline(__always)
     func publishEvents() { if hasDeferred { publishDeferred() } }
 
+    /// Publishes what rules have made of a replay's messages, as ``publishDeferred(after:)`` does.
+    func publishReplayed(after earlier: StorageEffect = []) -> Outcome {
+        let wasReplaying = exchange(&payloads.isReplaying, with: true)
+        defer { payloads.isReplaying = wasReplaying }
+        return publishDeferred(after: earlier)
+    }
+
     /// Publishes what rules and client events have produced. The rules' hop limit bounds the loop.
     /// - Parameter earlier: the effects of the messages that they must not overtake.
+    /// - Returns: with the first rejection among the messages that were queued before the call.
     @discardableResult @inline(never)
     func publishDeferred(after earlier: StorageEffect = []) -> Outcome {
         var total = Outcome()
         congestion.queuing = earlier.contains(.queued) ? .always : .paced
-        deferred.drain { message, republish in
+        let queued = deferred.count
+        deferred.drain { position, message, republish in
             if let rejection = republish?.rejection { return topics.report(rejection, of: message) }
             let outcome = publishOne(message, as: .new)
             if outcome.storage.contains(.queued) { congestion.queuing = .always }
@@ -190,6 +201,7 @@ final class PublishPipeline {
                 if republish.hasReservation { topics.endReservation(of: message) }
                 republish.count(outcome.storage, rejection: outcome.rejection, at: context.wall)
             }
+            if position < queued, total.rejection == nil { total.rejection = outcome.rejection }
             total.add(derived: outcome)
         }
         congestion.queuing = .paced

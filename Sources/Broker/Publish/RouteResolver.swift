@@ -27,7 +27,7 @@ final class RouteResolver {
     @inline(never)
     func read(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route> {
         let route = cache.match(topic, hash: hash, router: router, shard: shard) { rules.runner(for: $0, topic: topic) }
-        let isDeclared = route.checks?.declaration?.format == .sparkplug
+        let isDeclared = route.checks?.sparkplug != nil
         route.needsBirths =
             (isDeclared || followsBirths) && SparkplugTopic(topic).map { isDeclared || $0.isBirth } == true
         return .passUnretained(route)

@@ -11,6 +11,8 @@ final class DeferredMessages {
     @inline(__always)
     var isEmpty: Bool { messages.isEmpty }
 
+    var count: Int { messages.count }
+
     var hasRoomForChained: Bool { chainedCount < Self.maxChained + messages.count - chainedCount }
 
     /// - Parameter isChained: a rule derived it from a rule's message.
@@ -30,11 +32,11 @@ final class DeferredMessages {
 
     /// Passes every message to `body` in order, including those that `body` appends.
     @inline(__always)
-    func drain(_ body: (Message, PendingRepublish?) -> Void) {
+    func drain(_ body: (_ position: Int, Message, PendingRepublish?) -> Void) {
         var position = 0
         while position < messages.count {
             let (message, republish) = messages[position]
-            body(message, republish)
+            body(position, message, republish)
             position += 1
         }
         messages.removeAll(keepingCapacity: true)

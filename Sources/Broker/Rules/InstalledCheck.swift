@@ -80,6 +80,9 @@ final class TopicChecks {
         }
         declaration = members.first?.check.declaration
     }
+
+    /// The declaration, if it has that format.
+    var sparkplug: Member? { declaration?.format == .sparkplug ? members[0] : nil }
 }
 
 /// A message's failure of one check.

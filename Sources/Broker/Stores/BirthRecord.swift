@@ -11,9 +11,14 @@ enum BirthRecord {
 
     /// - Parameter source: the name of the source that the message came from, whose edge nodes are others; or empty.
     static func appendTopic(for topic: SparkplugTopic, source: Bytes, to output: OutputBuffer) {
+        appendPrefix(source: source, to: output)
+        topic.appendKey(to: output)
+    }
+
+    /// The levels that all records of a source begin with, and a slash.
+    static func appendPrefix(source: Bytes, to output: OutputBuffer) {
         output.append(prefix)
         output.append(source)
         if !source.isEmpty { output.append(UInt8(ascii: "/")) }
-        topic.appendKey(to: output)
     }
 }

@@ -17,10 +17,13 @@ final class SourceInbox: @unchecked Sendable {
     private final class Intake {
         var assignment: MQTTSession.Assignment
         let routes: SourceRoutes
+        /// The positions of the sources whose next messages follow a gap.
+        var gaps: Set<Int>
 
         init(_ assignment: MQTTSession.Assignment, former: [RecordedSubscription]) {
             self.assignment = assignment
             routes = SourceRoutes(assignment.plan.sources, former: former)
+            gaps = Set(assignment.plan.sources.indices)
         }
     }
 
@@ -41,9 +44,12 @@ final class SourceInbox: @unchecked Sendable {
             messages = assignment.plan.sources.map { _ in nil }
         }
 
-        func add(_ message: InboundReader.Message, for source: Int, position: Int) {
+        func add(_ message: InboundReader.Message, for source: Int, position: Int, of intake: Intake) {
             if let defect = message.defect { assignment.monitors[source].noteRepaired(defect) }
-            if messages[source] == nil { messages[source] = SourceMessages(assignment.plan.sources[source]) }
+            if messages[source] == nil {
+                let followsGap = intake.gaps.remove(source) != nil
+                messages[source] = SourceMessages(assignment.plan.sources[source], followsGap: followsGap)
+            }
             messages[source]?.append(flags: message.flags, body: message.body, position: position)
             bytes += message.body.count
         }
@@ -128,10 +134,11 @@ final class SourceInbox: @unchecked Sendable {
                 body, flags: header.flags, version: intake.assignment.plan.connector.connect.version)
             let isRouted = intake.routes.forEachSource(of: message.view) { source in
                 guard !isOverfull else {
+                    intake.gaps.insert(source)
                     return round.assignment.monitors[source].noteDropped("its rules are too far behind")
                 }
                 guard returnPaths[source]?.admit(message.view) ?? true else { return }
-                round.add(message, for: source, position: position)
+                round.add(message, for: source, position: position, of: intake)
             }
             if !isRouted { round.assignment.runningMonitors[0].noteDropped("no running source has its topic") }
         } catch {
@@ -155,7 +162,7 @@ final class SourceInbox: @unchecked Sendable {
                         guard let header = try FrameHeader.read(bytes, version: version) else { return }
                         let body = Bytes(rebasing: bytes[header.headerLength...])
                         let message = try reader.read(body, flags: header.flags, version: version)
-                        round.add(message, for: path.source, position: round.acknowledgements.endIndex)
+                        round.add(message, for: path.source, position: round.acknowledgements.endIndex, of: intake)
                     }
                 } catch { round.assignment.monitors[path.source].noteDropped("it cannot be read: \(error)") }
             }

@@ -9,13 +9,17 @@ package final class SourceMessages: @unchecked Sendable {
     package let source: MQTTSource
     /// See ``MQTTSessionPlan/Source/returnTopics``.
     package let returnTopics: [String: Template]
+    /// Whether messages may be missing before these: they are the first of a connection, or the first after a drop. A resumed
+    /// session is no exception, since a broker need not queue QoS 0 messages.
+    package private(set) var followsGap: Bool
     private let createdAt = MonotonicClock.nanoseconds
     private let bodies = OutputBuffer(capacity: 4096)
     private var packets: [(flags: UInt8, position: Int, body: Range<Int>)] = []
     /// So many are committed.
     private var first = 0
 
-    init(_ source: MQTTSessionPlan.Source) {
+    init(_ source: MQTTSessionPlan.Source, followsGap: Bool) {
+        self.followsGap = followsGap
         self.source = source.definition
         returnTopics = source.returnTopics
     }
@@ -43,7 +47,10 @@ package final class SourceMessages: @unchecked Sendable {
         } catch { preconditionFailure("It was parsed when it arrived.") }
     }
 
-    func removeFirst(_ count: Int) { first += count }
+    func removeFirst(_ count: Int) {
+        first += count
+        if first > 0 { followsGap = false }
+    }
 }
 
 /// Where a source's messages go. Any thread; nothing blocks.

@@ -8,7 +8,8 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from support import archive
 from support.broker import run_sluice, to_yaml
-from support.cluster import cores
+from support.cluster import cores, wait_for_nodes
+from support.disk import SmallDisk
 from support.replays import begin, ended
 from support.waiting import wait_for
 
@@ -74,6 +75,25 @@ def rule_file(payloads=PLANT, rules=None, **more) -> dict[str, str]:
         "plant.yaml": to_yaml({"version": 1, "rules": rules} | ({"payloads": payloads} if payloads else {}) | more)
         + "\n"
     }
+
+
+def source_rules(plant) -> dict[str, str]:
+    remote = {"sql": METRICS.replace("spBv1.0/+/DDATA/#", "$bridges/mqtt:plant"), "actions": republish("rows")}
+    return rule_file(
+        rules={"remote": remote},
+        connectors={"mqtt": {"plant": {"server": f"127.0.0.1:{plant.port}"}}},
+        sources={"mqtt": {"plant": {"connector": "plant", "parameters": {"topic": "spBv1.0/#"}}}},
+    )
+
+
+def wait_for_source(broker) -> None:
+    wait_for(lambda: broker.ask("sources list")[0]["status"] == "connected")
+
+
+def sql_validation(topics: str, condition: str) -> dict:
+    checks = [{"type": "sql", "sql": f"SELECT * WHERE {condition}"}]
+    entry = {"name": "v", "topics": [topics], "strategy": "all_pass", "failure_action": "drop", "checks": checks}
+    return {"validations": [entry]}
 
 
 class Edge:
@@ -207,6 +227,67 @@ def test_a_birth_that_cannot_be_stored_is_reported(sluice, client):
     assert b"max_retained_messages" in faults.message().payload
 
 
+def test_a_full_disk_publishes_a_birth_and_ends_the_previous_names(sluice, client, tmp_path):
+    disk = SmallDisk(sluice, tmp_path, rule_file())
+    first, second = Edge(client, disk.broker), Edge(client, disk.broker, "second")
+    second.client.unsubscribe("rows")
+    reader = client(disk.broker, version=5)
+    for edge in (first, second):
+        edge.send("DBIRTH", birth("flow"))
+    disk.fill()
+    wait_for(lambda: reader.publish("filler", b"x" * 10_000, qos=1, retain=True) == 0x97, 20, "the full disk")
+    reader.subscribe("spBv1.0/+/DBIRTH/#", "faults")
+
+    assert first.send("DBIRTH", birth("level")) == 0
+    received = {each.topic: each.payload for each in reader.receive(2)}
+    assert received["spBv1.0/plant/DBIRTH/edge/pump"] == birth("level") and b"cannot be stored" in received["faults"]
+    assert first.name() is None
+
+    # A retained birth is refused as a whole.
+    assert second.client.publish("spBv1.0/plant/DBIRTH/second/pump", birth("level"), 1, retain=True) == 0x97
+    second.send("DDATA", data())
+    assert first.rows() == [(None, 7)]
+
+
+def test_a_node_without_room_for_another_node_s_birth_drops_the_previous_one(cluster, client):
+    large = cluster("n1", rules=rule_file())
+    small = cluster("n2", config={"retainer": {"max_retained_bytes": "1MB"}}, rules=rule_file())
+    small.ask("cluster join", large.mesh, timeout=60)
+    wait_for_nodes([large, small], 2)
+    edge, moved = Edge(client, large), Edge(client, small)
+    edge.client.unsubscribe("rows")
+    assert moved.client.publish("filler", b"x" * 800_000, 1, retain=True) < 0x80
+    edge.send("DBIRTH", birth("flow"))
+    wait_for(lambda: moved.name() == "flow")
+    edge.send("DBIRTH", birth("level", "x" * 400_000))
+    wait_for(lambda: moved.name() is None)
+    edge.send("DDATA", data())
+    assert moved.rows() == [("level", 7)]
+
+
+def test_a_validation_reads_the_names_of_aliases(sluice, client):
+    checks = sql_validation("spBv1.0/+/DDATA/#", "payload.metrics[1].name = 'flow'")
+    edge = Edge(client, sluice(rules=rule_file(schema_validation=checks)))
+    edge.send("DBIRTH", birth("flow"))
+    assert edge.name() == "flow"
+    edge.send("DBIRTH", birth("level"))
+    assert edge.send("DDATA", data()) == 0x99
+
+
+def test_the_column_of_the_definitions_is_known_with_a_declaration(tmp_path):
+    action = {"republish": {"topic": "rows", "payload": "${sparkplug_metrics}"}}
+    rules = {
+        "named": {"sql": 'SELECT sparkplug_metrics FROM "spBv1.0/#"', "actions": [action]},
+        "all": {"sql": 'SELECT * FROM "spBv1.0/#"', "actions": [action]},
+    }
+    for payloads in (PLANT, None):
+        (tmp_path / "plant.yaml").write_text(rule_file(payloads, rules)["plant.yaml"])
+        result = run_sluice("rules", "check", tmp_path / "plant.yaml", check=False)
+        text = result.stdout + result.stderr
+        warnings = ["has a column `sparkplug_metrics`" in text, "${sparkplug_metrics} is not produced" in text]
+        assert warnings == [not payloads] * 2, text
+
+
 def test_an_edge_node_moves_to_another_node(cluster, client):
     only_data = {"plant": {"topics": "spBv1.0/+/DDATA/#", "format": "sparkplug"}}
     nodes = cores(cluster, "n1", "n2", config={"retainer": {"enable": False}}, rules=rule_file(only_data))
@@ -221,26 +302,43 @@ def test_an_edge_node_moves_to_another_node(cluster, client):
 
 
 def test_a_source_has_births_of_its_own(sluice, client):
-    plant = sluice()
-    broker = sluice(
-        rules=rule_file(
-            rules={
-                "remote": {
-                    "sql": METRICS.replace("spBv1.0/+/DDATA/#", "$bridges/mqtt:plant"),
-                    "actions": republish("rows"),
-                }
-            },
-            connectors={"mqtt": {"plant": {"server": f"127.0.0.1:{plant.port}"}}},
-            sources={"mqtt": {"plant": {"connector": "plant", "parameters": {"topic": "spBv1.0/#"}}}},
-        )
-    )
-    wait_for(lambda: broker.ask("sources list")[0]["status"] == "connected")
+    plant = sluice({"mqtt": {"mqueue_store_qos0": False}})
+    broker = sluice(rules=source_rules(plant))
+    wait_for_source(broker)
     local, remote = Edge(client, broker), Edge(client, plant)
     local.send("DBIRTH", birth("here"))
     remote.send("DBIRTH", birth("there"))
     remote.send("DDATA", data(-1))
     assert local.rows(2) == [("there", 0), ("there", -1)]
     assert local.name() == "here"
+
+    # A birth at QoS 0 is missed while the node is down.
+    broker.terminate()
+    remote.send("DBIRTH", birth("missed"), qos=0)
+    remote.client.ping()
+    broker.start()
+    wait_for_source(broker)
+    local = Edge(client, broker)
+    remote.send("DDATA", data(1))
+    assert local.rows() == [(None, 1)] and local.name() == "here"
+    broker.wait_for_output("A source may have missed Sparkplug births")
+    remote.send("DBIRTH", birth("again"))
+    remote.send("DDATA", data(2))
+    assert local.rows(2) == [("again", 0), ("again", 2)]
+
+
+def test_a_source_s_messages_count_as_checked_and_a_malformed_birth_is_reported(sluice, client):
+    plant = sluice()
+    broker = sluice(rules=source_rules(plant))
+    wait_for_source(broker)
+    local, remote = Edge(client, broker), Edge(client, plant)
+    remote.send("DBIRTH", birth("flow"))
+    remote.send("DBIRTH", birth("level")[:-4])
+    remote.send("DDATA", data())
+    assert local.rows(2) == [("flow", 0), (None, 7)]
+    [status] = broker.ask("payloads show", "plant")["payloads"]
+    assert (status["checked"], status["invalid"], status["rejected"]) == (3, 2, 0)
+    assert {each["topic"].split("/")[2] for each in status["latest_errors"]} == {"DBIRTH", "DDATA"}
 
 
 def test_past_messages_keep_their_names_after_a_rebirth(sluice, client):
@@ -260,6 +358,30 @@ def test_past_messages_keep_their_names_after_a_rebirth(sluice, client):
 
     ended(broker, begin(broker, {"topic": "spBv1.0/+/DDATA/#"}, to_rule="metrics"))
     assert edge.rows(2) == [("flow", -1), ("level", -2)]
+
+
+def test_a_replay_neither_changes_nor_uses_the_live_births(sluice, client):
+    onward = [{"republish": {"topic": "spBv1.0/plant/${kind}/edge/pump", "payload": "${payload}"}}]
+    forward = {"sql": "SELECT payload, nth(2, tokens(topic, '/')) AS kind FROM \"site/+\"", "actions": onward}
+    failing = forward | {"sql": forward["sql"].replace("payload,", "payload, 1 div (qos - 1) AS broken,")}
+    flow = archive.archives(flow={"trigger": "site/#"})
+    broker = sluice(rules=rule_file(rules={"forward": failing}) | flow)
+    edge = Edge(client, broker)
+    for kind, payload in [("DBIRTH", birth("other")[:-4]), ("DBIRTH", birth("past")), ("DDATA", data())]:
+        edge.client.publish(f"site/{kind}", payload, 1)
+    archive.wait_until_written(broker)
+    edge.send("DBIRTH", birth("live"))
+    broker.write_rules("plant.yaml", rule_file(rules={"forward": forward})["plant.yaml"])
+    broker.ask("rules reload")
+
+    ended(broker, begin(broker, {"topic": "site/#"}, to_rule="forward"))
+    assert edge.rows() == [(None, 7)] and edge.name() == "live"
+
+    assert broker.ask("dlq replay")["replayed"] == 2
+    assert edge.rows() == [(None, 7)] and edge.name() == "live"
+
+    job = ended(broker, begin(broker, {"topic": "site/DBIRTH"}, to_topic="spBv1.0/plant/DBIRTH/edge/pump"))
+    assert (job["replayed"], job["skipped"]) == (1, 1) and edge.name() == "live"
 
 
 def test_a_dead_letter_keeps_its_names_after_a_rebirth(sluice, client):

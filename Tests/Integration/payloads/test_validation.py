@@ -69,6 +69,7 @@ def rules(url: str) -> dict[str, str]:
                 "sql": 'SELECT * FROM "ask"',
                 "actions": [{"webhook": {"url": f"{url}/answer", "reply": True}}],
             },
+            "relay": republishing("relayed/#", "strict/relayed"),
             "letters": {"sql": 'SELECT * FROM "refuse"', "actions": [{"webhook": hook}]},
         },
     )
@@ -276,6 +277,18 @@ def test_a_rejected_republish_is_the_failure_of_its_action(broker, connect, rule
     assert "the declaration strict: item.count" in broker.ask("rules show", rule)["last_error"]["message"]
 
 
+def test_a_message_is_published_although_its_republish_is_rejected(broker, connect):
+    reader = connect("relayed/#", "strict/relayed")
+    assert "id" in broker.api.post("publish", {"topic": "relayed/api", "payload": BAD.decode()})
+    before = broker.sink("http:replies~1")
+    reader.publish("ask", b"{}", qos=1, properties={RESPONSE_TOPIC: "relayed/reply"})
+    assert [each.topic for each in reader.receive(2)] == ["relayed/api", "relayed/reply"]
+    wait_for(lambda: broker.sink("http:replies~1")["reply.success"] == before["reply.success"] + 1)
+    assert broker.sink("http:replies~1")["reply.failed"] == before["reply.failed"]
+    assert broker.rule("relay")["actions.failed"] == 2
+    nothing_came(reader)
+
+
 def test_a_rejected_reply_fails_and_a_rejected_dead_letter_is_stored(broker, connect):
     sender = connect("strict/reply", "strict/letter")
     sender.publish("ask", b"{}", qos=1, properties={RESPONSE_TOPIC: "strict/reply"})
@@ -374,6 +387,31 @@ def test_a_change_reaches_cached_routes_and_keeps_the_counts_of_the_others(sluic
     assert not is_rejected("b")
     with pytest.raises(Refused):
         status(node, "b")
+
+
+def test_a_dead_letter_stays_while_its_own_republish_is_rejected(sluice, client):
+    def files(topic: str) -> dict[str, str]:
+        chain = {"copy": republishing("in", topic), "relay": republishing("relayed", "strict")}
+        return document(payloads={"strict": declared("strict", "reject")}, rules=chain)
+
+    def replay(topic: str) -> dict:
+        node.write_rules(*files(topic).popitem())
+        node.ask("rules reload")
+        return node.ask("dlq replay")
+
+    node = sluice(rules=files("${payload.topic}"))
+    sender = subscribed(client(node, version=5), "strict", "relayed")
+    for payload in (BAD, GOOD):
+        sender.publish("in", payload.replace(b"{", b'{"topic":"#",', 1), qos=1)
+    wait_for(lambda: len(node.ask("dlq show")) == 2)
+
+    result = replay("strict")
+    [(reason, count)] = result["reasons"].items()
+    assert (result["replayed"], count) == (1, 1) and "the declaration strict" in reason and "item" not in reason
+    assert b"many" not in sender.message().payload
+
+    assert replay("relayed")["replayed"] == 1
+    assert b"many" in sender.message().payload and node.ask("dlq show") == []
 
 
 def test_rules_on_the_event_do_not_loop_and_a_wildcard_spares_system_topics(sluice, client):

@@ -17,11 +17,11 @@ ENDLESS = {"durability": "process", "mqtt": {"max_mqueue_len": "infinity", "max_
 class SmallDisk:
     """A broker on a disk of 64 MB, in a mount namespace of its own."""
 
-    def __init__(self, sluice, folder):
+    def __init__(self, sluice, folder, rules=None):
         probe = subprocess.run(["unshare", "-rm", "mount", "-t", "tmpfs", "-o", "size=1m", "none", str(folder)], capture_output=True)
         if probe.returncode != 0:
             pytest.skip("mounts in a private namespace are not permitted")
-        self.broker = sluice({**ENDLESS, "node": {"data_dir": str(folder / "data"), "shards": 2}}, env=POISONED_HEAP, wrapper=[
+        self.broker = sluice({**ENDLESS, "node": {"data_dir": str(folder / "data"), "shards": 2}}, rules, env=POISONED_HEAP, wrapper=[
             "unshare", "-rm", "sh", "-c", f'mount -t tmpfs -o size=64m none {folder}; exec "$@"', "sh"])
         self.filler = f"/proc/{self.broker.pid}/root{folder}/filler"
 
