@@ -22,6 +22,12 @@ def shown(words: str) -> tuple[list[str], list[str]]:
     return shlex.split(found[1]), found[2].splitlines()
 
 
+def write_files(folder, receiver="http://127.0.0.1:5000") -> None:
+    (folder / "schemas").mkdir(parents=True)
+    for name, text in FILES.items():
+        (folder / name).write_text(text.replace("http://127.0.0.1:5000", receiver))
+
+
 def field(number: int, value: int | bytes) -> bytes:
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
@@ -30,24 +36,23 @@ def field(number: int, value: int | bytes) -> bytes:
 
 def test_the_files_pass_their_tests_and_a_misspelt_field_is_an_error(tmp_path):
     assert len(FILES) == PAGE.count("```yaml") + PAGE.count("```protobuf")
-    (tmp_path / "rules/schemas").mkdir(parents=True)
-    for name, text in FILES.items():
-        (tmp_path / "rules" / name).write_text(text)
+    write_files(tmp_path / "rules")
     assert "1 passed, 0 failed" in run_sluice("rules", "test", "rules/", cwd=tmp_path).stdout
     assert "warning" not in run_sluice("rules", "check", "rules/", cwd=tmp_path).stdout
 
     (tmp_path / "rules/vehicles.yaml").write_text(FILES["vehicles.yaml"].replace("payload.battery", "payload.batery"))
     words, lines = shown("rules check")
-    result = run_sluice(*words, cwd=tmp_path)
-    assert result.returncode != 0
+    result = run_sluice(*words, cwd=tmp_path, check=False)
+    assert result.returncode == 1
     assert (result.stdout + result.stderr).splitlines() == lines
 
 
 def test_the_files_run_in_a_broker(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     address = receiver.url.rstrip("/")
-    broker = sluice(rules={name: text.replace("http://127.0.0.1:5000", address) for name, text in FILES.items()})
-    watcher = client(broker)
+    broker = sluice(rules={}, run=False)
+    write_files(broker.rules_folder, address)
+    watcher = client(broker.start())
     watcher.subscribe("car/+/command", qos=1)
     watcher.subscribe("shop/orders", qos=1)
     device = client(broker, "device")
