@@ -11,8 +11,10 @@ enum SampleSchemas {
                     fields: [
                         .init("battery", 1, .message("fleet.Battery")), .init("top_speed", 2, .double, .implicit),
                         .init("spares", 3, .message("fleet.Battery"), .repeated),
+                        .init("gear", 4, .enumeration("fleet.Gear"), .implicit),
                     ]),
-            ], enums: [], topLevelNames: ["fleet.Battery", "fleet.State"])
+            ], enums: [ProtobufEnumDescriptor(name: "fleet.Gear", values: [("PARKED", 0), ("DRIVE", 1)])],
+            topLevelNames: ["fleet.Battery", "fleet.State"])
         let text =
             #"{"type":"object","properties":{"sku":{"type":"string"},"quantity":{"type":"integer","minimum":1}}}"#
         let order = try JSONSchemaValidator(main: "order.json", files: ["order.json": Array(text.utf8)])

@@ -53,6 +53,20 @@ import Topics
         #expect(try run("FOREACH \(statement) FROM \"car/+/state\"").first == row)
     }
 
+    @Test(
+        arguments: [
+            ("payload.gear = 'DRIVING'", "it has `DRIVE`, `PARKED`"),
+            ("'drive' != payload.gear", "did you mean `DRIVE`?"),
+            ("payload.gear IN ('PARKED', 1)", "it has `DRIVE`, `PARKED`"),
+            ("payload.battery > 10", "compare one of its fields: `level`"),
+            ("payload.gear = 'PARKED' AND payload.gear > 'A' AND payload.battery.level > 1", nil),
+        ] as [(String, String?)])
+    func `a comparison that the schema rules out is an error`(condition: String, hint: String?) throws {
+        let sql = "SELECT topic FROM \"car/+/state\" WHERE \(condition)"
+        let found = CompiledRule.compile(sql: sql, id: "r", options: try SampleSchemas.options()).diagnostics
+        #expect(found.first { $0.code == .unknownField }?.hint == hint)
+    }
+
     @Test func `bytes in an array stay whole when it becomes text`() throws {
         let sql = #"SELECT str(payload.a) AS r FROM "meter/1""#
         let rows = try run(sql, topic: "meter/1", payload: [0xA1, 0x61, 0x61, 0x81, 0x42, 0xFF, 0x00])

@@ -50,14 +50,20 @@ struct RuleDrift {
         case .ownedByCluster: "remove it from the file, or change it with sluice rules apply"
         case .ownedByAPI: "remove it from the file, or delete it through the API"
         case .ownedByMember(let active):
-            "copy the file from \(active.owner), or make the same change there"
+            "copy \(files) from \(active.owner), or make the same change there"
         case .removedHere(_, let holders) where holders.isEmpty:
             "remove it with sluice rules apply --prune; \(Self.keep(on: node))"
         case .removedHere(_, let holders): "remove it on \(Self.list(holders)) too; \(Self.keep(on: node))"
         case .differsOn(let nodes, let owner):
-            "copy the file to \(Self.list(nodes)), or make their change on \(owner), which owns it"
+            "copy \(files) to \(Self.list(nodes)), or make their change on \(owner), which owns it"
         case .removedOn(let nodes): "remove it on \(node) too; \(Self.keep(on: Self.list(nodes)))"
         }
+    }
+
+    /// The difference may lie in a file that the rule file names.
+    private var files: String {
+        if object.id.hasPrefix("schema:") { return "the file, the schema's file and its imports" }
+        return object.id.hasPrefix("table:") ? "the file and the table's file" : "the file"
     }
 
     /// Raises or updates the `rules_drift` alarm.

@@ -63,12 +63,35 @@ struct PayloadPathCheck {
         guard expression.stateFunction?.isWindow != true else { return .unknown }
         let operands = expression.operands
         let inner = operands.map { types(of: $0) }
+        switch expression.kind {
+        case .comparison(let operation, let left, let right) where operation != .matchesTopic:
+            let isEquality = operation == .equal || operation == .notEqual
+            check(left, inner[0], against: [right], isEquality: isEquality)
+            check(right, inner[1], against: [left], isEquality: isEquality)
+        case .isIn(let value, let list, _): check(value, inner[0], against: list, isEquality: true)
+        case .choice(let operand?, let branches, _):
+            check(operand, inner[0], against: branches.map(\.when), isEquality: true)
+        default: break
+        }
         switch expression.calledName {
         case "json_decode" where inner.count == 1: return inner[0]
         case SchemaFunction.decode.rawValue:
             guard case .success(let schema)? = resources.schema(namedBy: operands) else { return .unknown }
             return PossibleTypes([schema.type])
         default: return .unknown
+        }
+    }
+
+    private mutating func check(
+        _ value: Expression, _ types: PossibleTypes, against others: [Expression], isEquality: Bool
+    ) {
+        guard let reference = value.reference else { return }
+        let path = reference.name + reference.steps.map(\.description).joined()
+        for other in others {
+            guard case .literal(let literal) = other.kind,
+                let problem = types.problem(comparing: path, with: literal, isEquality: isEquality)
+            else { continue }
+            findings.append(Diagnostic(.unknownField, other.span, problem.message, hint: problem.hint))
         }
     }
 

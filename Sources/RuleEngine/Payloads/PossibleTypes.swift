@@ -52,6 +52,37 @@ struct PossibleTypes {
         return PossibleTypes(current)
     }
 
+    /// Why a comparison with this literal has the same result for every message, or always raises an error.
+    /// - Parameter isEquality: false for an order, in which any text has its place.
+    func problem(comparing path: String, with literal: StoredValue, isEquality: Bool) -> Problem? {
+        let problems = types.map { Self.problem(comparing: path, of: $0, with: literal, isEquality: isEquality) }
+        return problems.contains { $0 == nil } ? nil : problems[0]
+    }
+
+    private static func problem(
+        comparing path: String, of type: PayloadType, with literal: StoredValue, isEquality: Bool
+    )
+        -> Problem?
+    {
+        switch (type, literal) {
+        case (.enumeration(let names), .string(let bytes)) where isEquality:
+            let name = String(decoding: bytes, as: UTF8.self)
+            guard !names.contains(name) else { return nil }
+            return Problem(
+                message: "the enum of `\(path)` has no such value", hint: hint(for: name, among: names), isCertain: true
+            )
+        case (.enumeration(let names), .integer), (.enumeration(let names), .float):
+            return Problem(
+                message: "`\(path)` is the name of an enum value, not its number", hint: "it has " + list(names),
+                isCertain: true)
+        case (.object(_, let members, .forbidden), .integer), (.object(_, let members, .forbidden), .float):
+            return Problem(
+                message: "`\(path)` is an object, not a number",
+                hint: "compare one of its fields: " + list(members.keys.sorted()), isCertain: true)
+        default: return nil
+        }
+    }
+
     private static func take(_ step: Reference.Step, in type: PayloadType, at path: String) throws(Problem)
         -> PayloadType
     {
@@ -59,6 +90,7 @@ struct PossibleTypes {
         case (.any, _): return .any
         case (.scalar(let kind), _):
             throw Problem(message: "`\(path)` is \(kind), and has no parts", hint: "write `\(path)`", isCertain: true)
+        case (.enumeration, _): return try take(step, in: .scalar("an enum value"), at: path)
         case (.array, .key):
             let hint = "write `\(path)[1]\(step)` for its first element, or use FOREACH"
             throw Problem(message: "`\(path)` is an array, and has no fields", hint: hint, isCertain: true)
@@ -72,7 +104,9 @@ struct PossibleTypes {
             throw Problem(
                 message: isClosed
                     ? "\(subject) has no field `\(key)`" : "the schema of \(subject) does not list `\(key)`",
-                hint: hint(for: key, among: members.keys.sorted()), isCertain: isClosed)
+                hint: name == "google.protobuf.Struct"
+                    ? "write `\(path).fields.\(key).number_value`, or `string_value` and the like"
+                    : hint(for: key, among: members.keys.sorted()), isCertain: isClosed)
         case (.object, _):
             throw Problem(
                 message: "`\(path)` is an object, not an array", hint: "name a field after a dot", isCertain: true)
@@ -83,8 +117,10 @@ struct PossibleTypes {
         // Generated code and protobuf's JSON write `batteryLevel` for `battery_level`.
         func plain(_ name: String) -> String { name.lowercased().filter { $0 != "_" } }
         if let same = names.first(where: { plain($0) == plain(key) }) { return "did you mean `\(same)`?" }
-        return Suggestion.hint(for: key, among: names)
-            ?? (names.isEmpty
-                ? nil : "it has " + names.prefix(20).joined(separator: ", ") + (names.count > 20 ? ", …" : ""))
+        return Suggestion.hint(for: key, among: names) ?? (names.isEmpty ? nil : "it has " + list(names))
+    }
+
+    private static func list(_ names: [String]) -> String {
+        names.prefix(20).map { "`\($0)`" }.joined(separator: ", ") + (names.count > 20 ? ", …" : "")
     }
 }

@@ -55,7 +55,9 @@ package final class ProtobufCodec: PayloadCodec, @unchecked Sendable {
                 switch field.kind {
                 case .string, .bytes: .any
                 case .bool: .scalar("a boolean")
-                case .enumeration: .scalar("an enum value")
+                case .enumeration:
+                    .enumeration(
+                        names: field.enumeration?.pointee.byName.map { String(decoding: $0.name, as: UTF8.self) } ?? [])
                 default: .scalar("a number")
                 }
             element = { type }

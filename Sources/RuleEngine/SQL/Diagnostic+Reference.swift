@@ -142,8 +142,8 @@ extension Diagnostic.Code {
                 "Define the schema in a rule file, or correct the name.", example: "schema-unknown")
         case .unknownField:
             Reference(
-                "Field that the schema lacks",
-                "The topic's declared schema has no value at this path, so it would always be undefined.",
+                "Field or value that the schema lacks",
+                "The topic's schema has nothing at this path, or the field cannot have the value that it is compared with.",
                 "Correct the path, or add the field to the schema.", example: "field-unknown")
         case .unlistedField:
             Reference(

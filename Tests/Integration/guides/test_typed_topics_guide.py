@@ -67,9 +67,9 @@ def test_the_files_run_in_a_broker(sluice, client, faulty_receiver):
     int32 = field(4, 3)
     device.publish_all("spBv1.0/plant/DBIRTH/edge/pump", [field(2, field(1, b"Flow") + field(2, 1) + int32 + field(10, 0))], 1)
     device.publish_all("spBv1.0/plant/DDATA/edge/pump", [field(2, field(2, 1) + field(10, 12))], 1)
-    wait_for(lambda: len(receiver.requests) == 5, what="five requests")
+    wait_for(lambda: len(receiver.accepted) == 5, what="five requests")
     bodies = {}
-    for request in receiver.requests:
+    for request in receiver.accepted:
         bodies.setdefault(request.path, []).append(request.body)
     assert bodies.pop("/commands") == [field(1, 50)]
     assert {path: [json.loads(body) for body in found] for path, found in bodies.items()} == {

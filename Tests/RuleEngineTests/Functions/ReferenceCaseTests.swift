@@ -28,8 +28,10 @@ import Testing
         #expect(Self.cases.count > 900)
         let context = EvaluationContext(node: "n1")
         let rows = RowList()
+        let options = try SampleSchemas.options()
         for one in Self.cases {
-            let (rule, diagnostics) = CompiledRule.compile(sql: "SELECT \(one.expression) as r FROM \"t\"", id: "r")
+            let (rule, diagnostics) = CompiledRule.compile(
+                sql: "SELECT \(one.expression) as r FROM \"t\"", id: "r", options: options)
             guard let rule else {
                 Issue.record("\(one.expression): \(diagnostics.map(\.message))")
                 continue

@@ -15,6 +15,8 @@ package enum PayloadType: Sendable {
     case any
     /// A value without parts, in words: "a number".
     case scalar(String)
+    /// A protobuf enum, whose value is one of these names.
+    case enumeration(names: [String])
     case array(of: Part)
     /// - Parameter name: for people, such as `fleet.Battery`; empty if it has none.
     case object(name: String, members: [String: Part], others: OtherMembers)
