@@ -60,8 +60,7 @@ struct RuleBuilder {
         for handling in definition.actions.map(\.onError) + [definition.onError] {
             if case .deadLetter(let id) = handling { ids.append(id) }
         }
-        let republishes = definition.actions.contains { if case .republish = $0.kind { true } else { false } }
-        let formats = republishes ? payloads.declarations.filter { $0.codec != nil }.map(\.contentHash) : []
+        let formats = definition.republishedFormats(in: payloads).map(\.contentHash)
         return ids.reduce(definition.content.hash + formats.joined()) {
             $0 + (disabled.contains($1) ? "off" : sinks[$1].map { "\($0.queue.action.content)" } ?? "")
         }

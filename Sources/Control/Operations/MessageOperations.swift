@@ -49,6 +49,8 @@ package struct PublishResult: ControlMessage {
     package var id: String?
     package var reasonCode: Int?
     package var message: String?
+    /// Set if the payload is JSON, and its topic has a binary format.
+    package var warning: String?
 
     package static let noSubscribers = 0x10
     package static let failed = 0x83
@@ -152,7 +154,7 @@ package enum MessageOperations {
                 throw ControlError(.rejected, (requests.count > 1 ? "message \(index): " : "") + error.message)
             }
         }
-        return injector.publish(drafts, as: "http_api").map { outcome in
+        var results = injector.publish(drafts, as: "http_api").map { outcome in
             switch outcome {
             case .accepted(let id, true): PublishResult(id: id)
             case .accepted(let id, false):
@@ -165,6 +167,10 @@ package enum MessageOperations {
                 PublishResult(reasonCode: PublishResult.failed, message: "the node is overloaded or stopping")
             }
         }
+        for (index, draft) in zip(results.indices, drafts) {
+            results[index].warning = PayloadEncoder.warning(for: draft.payload, topic: draft.topic, in: payloads)
+        }
+        return results
     }
 
     private static func draft(_ request: PublishRequest, _ injector: MessageInjector, _ payloads: PayloadCatalog)

@@ -14,11 +14,18 @@ enum PayloadEncoder {
         do throws(EvaluationError) {
             let text = try arena.bytes(count: json.count)
             text.copyBytes(from: json)
-            try codec.encode(try JSON.decode(Bytes(text), in: arena), to: output, in: arena)
+            let value = try WrittenBytes.resolved(try JSON.decode(Bytes(text), in: arena), in: arena)
+            try codec.encode(value, to: output, in: arena)
         } catch {
-            let format = declaration.messageName ?? declaration.format.rawValue
+            let format = declaration.formatName
             throw ControlError(.rejected, "the payload cannot be encoded as \(format): \(PayloadFault(error))")
         }
         return withExtendedLifetime(arena) { Array(output.bytes) }
+    }
+
+    /// Nil unless the payload is JSON that should have been encoded.
+    static func warning(for payload: [UInt8], topic: String, in payloads: PayloadCatalog) -> String? {
+        guard let declaration = Array(topic.utf8).withUnsafeBytes(payloads.declaration) else { return nil }
+        return payload.withUnsafeBytes { declaration.faultOfUnencodedJSON($0)?.reason }
     }
 }

@@ -84,6 +84,7 @@ package final class EvaluationContext {
     /// - Returns: nil if it is valid.
     package func fault(of payload: Bytes, under declaration: PayloadDeclaration) -> PayloadFault? {
         fault(of: payload, codec: declaration.codec, validator: declaration.validator)
+            .map { declaration.faultOfUnencodedJSON(payload) ?? $0 }
     }
 
     /// - Parameter codec: nil for JSON.

@@ -62,7 +62,7 @@ package final class PayloadDeclaration: Sendable {
     package func covers(_ topic: Bytes) -> Bool { format != .sparkplug || !SparkplugTopic.isState(topic) }
 
     /// Whether it applies to all topics of a filter.
-    func covers(filter: String) -> Bool {
+    package func covers(filter: String) -> Bool {
         guard topics.contains(where: { FilterRelation.isSubset(filter, of: $0) }) else { return false }
         guard format == .sparkplug else { return true }
         let mountpoint = filter.split(separator: "/", omittingEmptySubsequences: false).prefix {
@@ -70,6 +70,17 @@ package final class PayloadDeclaration: Sendable {
         }
         let states = (mountpoint + ["spBv1.0/STATE/+"]).joined(separator: "/")
         return !FilterRelation.overlap(filter, states) && !FilterRelation.overlap(filter, "STATE/+")
+    }
+
+    /// For messages: the protobuf message type, or the format.
+    package var formatName: String { messageName ?? format.rawValue }
+
+    /// Nil unless the format is binary and the payload is a JSON object, of which a codec's own error says nothing useful.
+    package func faultOfUnencodedJSON(_ payload: Bytes) -> PayloadFault? {
+        guard codec != nil, payload.first(where: { $0 > UInt8(ascii: " ") }) == UInt8(ascii: "{"),
+            (try? JSON.check(payload)) != nil
+        else { return nil }
+        return PayloadFault("the payload is JSON, not \(format.rawValue)")
     }
 
     /// The type of its payloads.

@@ -51,12 +51,15 @@ struct ProtobufEncoder {
         var count = 0
         var required = 0
         for member in object.members {
-            guard let field = type.pointee.field(named: member.key) else {
+            guard let field = type.pointee.field(named: member.key) ?? Self.field(jsonName: member.key, type) else {
                 let name = String(decoding: type.pointee.name, as: UTF8.self)
                 let hint = Self.hint(for: member.key, among: fields.map(\.name))
                 throw .encodePayload(PayloadFault("\(name) has no such field\(hint)").under(key: member.key))
             }
             guard !member.value.isMissing else { continue }
+            if field.name.count != member.key.count, !object.member(field.name).isMissing {
+                throw .encodePayload(PayloadFault("the field is set under both of its names").under(key: field.name))
+            }
             if field.oneof >= 0, let other = room[..<count].first(where: { $0.field.pointee.oneof == field.oneof }) {
                 let name = String(decoding: other.field.pointee.name, as: UTF8.self)
                 throw .encodePayload(PayloadFault("`\(name)` of the same oneof is set too").under(key: field.name))
@@ -66,13 +69,26 @@ struct ProtobufEncoder {
             count += 1
         }
         if required < type.pointee.requiredCount,
-            let missing = fields.first(where: { $0.isRequired && object.member($0.name).isMissing })
+            let missing = fields.first(where: { field in
+                field.isRequired && !room[..<count].contains { $0.field.pointee.number == field.number }
+            })
         {
             throw .encodePayload(PayloadFault("the required field is missing").under(key: missing.name))
         }
         var entries = UnsafeMutableBufferPointer(rebasing: room[..<count])
         entries.sort { $0.field.pointee.number < $1.field.pointee.number }
         return entries
+    }
+
+    /// The field that protobuf's JSON calls so: `maxSpeed` for `max_speed`.
+    private static func field(jsonName: Bytes, _ type: UnsafePointer<ProtobufMessage>) -> ProtobufField? {
+        type.pointee.fields.first { field in
+            let name = field.name
+            return name.indices.lazy.filter { name[$0] != UInt8(ascii: "_") }.map { index -> UInt8 in
+                let isCapital = index > 0 && name[index - 1] == UInt8(ascii: "_") && name[index] &- 0x61 < 26
+                return isCapital ? name[index] - 0x20 : name[index]
+            }.elementsEqual(jsonName)
+        }
     }
 
     private func field(_ field: ProtobufField, _ value: Value, depth: Int) throws(EvaluationError) {

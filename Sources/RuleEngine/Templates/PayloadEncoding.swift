@@ -47,7 +47,10 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
 extension TemplateContext {
     /// Whether JSON may differ from the values that it is made of, other than by U+FFFD.
     @inline(__always)
-    package var encodesPayloads: Bool { payloadEncoding != .utf8 || arena.keepsBytes }
+    package var encodesPayloads: Bool {
+        (payloadEncoding != .utf8 || arena.keepsBytes)
+            && !(marksBytes && (payloadEncoding == .utf8 || payloadEncoding == .auto))
+    }
 
     /// Appends the whole row as JSON. A payload that is encoded has its encoding's name beside it, in the member
     /// `payload_encoding`.

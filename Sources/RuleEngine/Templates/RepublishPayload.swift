@@ -21,11 +21,11 @@ struct RepublishPayload: Sendable {
         guard let declaration = catalog.declaration(for: target), let codec = declaration.codec else {
             return try template.bytes(row: row, context: context)
         }
-        return try encoded(row, codec, declaration.validator, context)
+        return try encoded(row, codec, declaration, context)
     }
 
-    private func encoded(
-        _ row: Value, _ codec: any PayloadCodec, _ validator: JSONSchemaValidator?, _ context: TemplateContext
+    fileprivate func encoded(
+        _ row: Value, _ codec: any PayloadCodec, _ declaration: PayloadDeclaration, _ context: TemplateContext
     ) throws(EvaluationError) -> Bytes {
         let arena = context.arena
         var value = try template.value(row: row, context: context)
@@ -33,26 +33,54 @@ struct RepublishPayload: Sendable {
             if value.isUndefined, template.isSingleValue, template.missing == .compat {
                 throw .encodePayload(PayloadFault("the payload's placeholder has no value"))
             }
+            context.marksBytes = true
+            defer { context.marksBytes = false }
             let text = try template.bytes(row: row, context: context)
-            guard let object = try object(in: text, arena) else { return text }
-            value = object
+            guard let json = try json(in: text, codec, declaration, arena) else { return text }
+            value = json
         }
-        let bytes = try codec.encoded(value, in: arena).bytes
+        let bytes = try codec.encoded(try WrittenBytes.resolved(value, in: arena), in: arena).bytes
         do throws(EvaluationError) {
-            try validator?.validate(try codec.decode(bytes, in: arena), in: arena, regex: context.regex)
+            try declaration.validator?.validate(try codec.decode(bytes, in: arena), in: arena, regex: context.regex)
         } catch .decodePayload(let fault) { throw .encodePayload(fault) }
         return bytes
     }
 
-    /// Nil for text that is not a JSON object, and so is taken to be encoded already.
-    private func object(in text: Bytes, _ arena: Arena) throws(EvaluationError) -> Value? {
-        guard text.first(where: { $0 > UInt8(ascii: " ") }) == UInt8(ascii: "{"), arena.codec(of: text) == nil else {
+    /// The JSON object or array of a text; nil for text that is in the topic's format already, or empty.
+    private func json(in text: Bytes, _ codec: any PayloadCodec, _ declaration: PayloadDeclaration, _ arena: Arena)
+        throws(EvaluationError) -> Value?
+    {
+        let source = arena.codec(of: text)
+        if text.isEmpty || source === codec || source != nil && arena.typedPayload.name == declaration.formatID {
             return nil
         }
-        do throws(EvaluationError) { return try JSON.decode(text, in: arena) } catch .decodeJSON(let offset) {
-            // A protobuf message may begin with a line feed and a brace. Only the author's own brace means JSON.
-            guard !template.isSingleValue else { return nil }
-            throw .encodePayload(PayloadFault("the rendered payload is not JSON", offset: offset))
+        var notJSON: PayloadFault?
+        let first = text.first { $0 > UInt8(ascii: " ") }
+        if source == nil, first == UInt8(ascii: "{") || first == UInt8(ascii: "[") {
+            do throws(EvaluationError) { return try JSON.decode(text, in: arena) } catch .decodeJSON(let offset) {
+                notJSON = PayloadFault("the rendered payload is not JSON", offset: offset)
+            }
         }
+        // A protobuf message may begin with a line feed and a brace. Only the author's own brace means JSON.
+        if let notJSON, !template.isSingleValue { throw .encodePayload(notJSON) }
+        do throws(EvaluationError) { try codec.check(text, in: arena) } catch .decodePayload(let fault) {
+            let reason = "the rendered payload is neither a JSON object nor valid \(declaration.format.rawValue)"
+            throw .encodePayload(notJSON ?? PayloadFault("\(reason) (\(fault))"))
+        }
+        return nil
+    }
+}
+
+extension RepublishArguments {
+    /// Why every row would fail on a topic of this declaration; nil also for a payload that has placeholders.
+    package func faultOfConstantPayload(under declaration: PayloadDeclaration) -> PayloadFault? {
+        let template = Template.compile(payload, mode: .payload, extensions: extensions)
+        guard let codec = declaration.codec, let text = template.constant else { return nil }
+        let context = TemplateContext(arena: Arena())
+        context.arena.admit(inputBytes: text.count)
+        do throws(EvaluationError) {
+            _ = try RepublishPayload(template, .empty).encoded(.emptyObject, codec, declaration, context)
+            return nil
+        } catch { return PayloadFault(error) }
     }
 }

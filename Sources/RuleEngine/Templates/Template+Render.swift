@@ -133,8 +133,10 @@ extension Rendering {
     private func filtered(_ value: Value, _ filter: Template.Filter, to output: OutputBuffer) throws(EvaluationError) {
         let mark = output.count
         if filter == .json || value.kind == .object {
+            let marksBytes = context.marksBytes && (filter == .json || filter == .text)
             try context.arena.appendJSON(
-                value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs)
+                marksBytes ? try WrittenBytes.marked(value, in: context.arena) : value, to: output,
+                undefinedAs: template.missing == .null ? .null : context.undefinedAs)
             if filter == .json { return }
         } else {
             try value.appendText(to: output, charlists: .unicode, in: context.arena)

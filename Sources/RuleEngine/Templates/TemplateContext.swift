@@ -20,6 +20,8 @@ package final class TemplateContext {
     package var undefinedAs: JSON.UndefinedEncoding
     /// How the payload enters JSON.
     package var payloadEncoding = PayloadEncoding.utf8
+    /// Whether the text is JSON that will be encoded in a binary format. It then has ``WrittenBytes``.
+    var marksBytes = false
     /// The key of the action whose template has raised an error, until the owner clears it.
     package var failedField: String?
     /// For text on its way to the arena; used by one rendering at a time.

@@ -1,4 +1,5 @@
-import RuleEngine
+package import RuleEngine
+import Topics
 
 /// The topics that a republish template can render to, as far as its text and the rule's FROM tell.
 struct TopicPattern {
@@ -8,6 +9,8 @@ struct TopicPattern {
         case part(prefix: String, suffix: String)
         /// Any number of levels.
         case any
+
+        var literal: String? { if case .text(let text) = self { text } else { nil } }
     }
 
     var levels: [Level]
@@ -39,6 +42,28 @@ struct TopicPattern {
 
     /// Nothing of it is known: it would match whatever one holds against it.
     var isUnknown: Bool { levels.allSatisfy { $0 == .part(prefix: "", suffix: "") || $0 == .any } }
+
+    /// A filter for its topics, without a `$delayed` prefix.
+    var deliveredFilter: String {
+        let delivered = levels.dropFirst(isDelayed ? 2 : 0)
+        let known = delivered.prefix { $0 != .any }.map { $0.literal ?? "+" }
+        return (known + (known.count < delivered.count || known.isEmpty ? ["#"] : [])).joined(separator: "/")
+    }
+
+    /// Whether a message may be delivered on a topic of the filter, even if a placeholder's value has slashes.
+    fileprivate func mayReach(_ filter: String) -> Bool {
+        let delivered = isDelayed ? [.any] + levels.dropFirst(2) : levels
+        let head = delivered.prefix { $0.literal != nil }.compactMap(\.literal)
+        if head.count == delivered.count { return FilterRelation.overlap(deliveredFilter, filter) }
+        guard head.isEmpty || FilterRelation.overlap((head + ["#"]).joined(separator: "/"), filter) else {
+            return false
+        }
+        let tail = delivered.reversed().prefix { $0.literal != nil }
+        let wanted = filter.split(separator: "/", omittingEmptySubsequences: false).reversed()
+        return wanted.first == "#" || zip(tail, wanted).allSatisfy { $1 == "+" || $0.literal == String($1) }
+    }
+
+    private var isDelayed: Bool { levels.first == .text("$delayed") }
 
     // MARK: building
 
@@ -74,6 +99,20 @@ struct TopicPattern {
                 levels.append(.any)
             default: append(String(part), to: &levels)
             }
+        }
+    }
+}
+
+extension RuleDefinition {
+    /// The declarations of the binary formats that its republish actions may have to encode in.
+    package func republishedFormats(in payloads: PayloadCatalog) -> [PayloadDeclaration] {
+        guard payloads.hasBinaryFormats else { return [] }
+        let patterns = actions.flatMap { use -> [TopicPattern] in
+            guard case .republish(let arguments) = use.kind else { return [] }
+            return TopicPattern.patterns(arguments.topic, extensions: arguments.extensions, topics: [])
+        }
+        return payloads.declarations.filter { declaration in
+            declaration.codec != nil && patterns.contains { declaration.topics.contains(where: $0.mayReach) }
         }
     }
 }

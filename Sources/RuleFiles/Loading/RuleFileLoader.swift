@@ -119,7 +119,9 @@ package struct RuleFileLoader {
             problems += TemplateCheck.problems(rule, known)
             problems += JSONTemplateCheck.problems(rule, known)
             problems += LagDefaultCheck.problems(rule)
-            let reads = PayloadFieldCheck.problems(rule, known) + TableColumnCheck.problems(rule, known)
+            let reads =
+                PayloadFieldCheck.problems(rule, known) + TableColumnCheck.problems(rule, known)
+                + ConstantCommandCheck.problems(rule, in: result.definition)
             problems += reads
             noteMissingColumns(among: reads, of: rule)
         }
@@ -134,7 +136,9 @@ package struct RuleFileLoader {
     }
 
     private mutating func noteMissingColumns(among found: [ConfigProblem], of rule: RuleDefinition) {
-        let codes = [ProblemCode.unknownTableColumn, ProblemCode(.unknownField), ProblemCode(.unknownSchema)]
+        let codes = [
+            ProblemCode.unknownTableColumn, ProblemCode(.unknownField), ProblemCode(.unknownSchema), .badValue,
+        ]
         let missing = found.filter { codes.contains($0.code) }
         if rule.isEnabled, !missing.isEmpty { result.missingColumns["rule:\(rule.id)", default: []] += missing }
     }

@@ -37,7 +37,7 @@ struct WrittenPayload {
     init?(_ declaration: PayloadDeclaration) {
         guard let codec = declaration.codec else { return nil }
         self.codec = codec
-        name = declaration.messageName ?? declaration.format.rawValue
+        name = declaration.formatName
     }
 
     /// `{hex: …}` and `{base64: …}` give the payload's bytes. Inside a value, `{$hex: …}` and `{$base64: …}` give a string's.
@@ -61,13 +61,14 @@ struct WrittenPayload {
     }
 
     func bytes(of value: StoredValue) throws(Misfit) -> [UInt8] {
-        if let bytes = try Self.bytes(writtenAs: value, prefix: "") { return bytes }
-        let resolved = try Self.withBytes(value)
+        if let bytes = try Self.bytes(writtenAs: value) { return bytes }
         let arena = Arena()
         let output = OutputBuffer()
         defer { withExtendedLifetime(arena) {} }
-        arena.admit(inputBytes: resolved.byteCount)
-        do throws(EvaluationError) { try codec.encode(try resolved.value(in: arena), to: output, in: arena) } catch {
+        arena.admit(inputBytes: value.byteCount)
+        do throws(EvaluationError) {
+            try codec.encode(try WrittenBytes.resolved(try value.value(in: arena), in: arena), to: output, in: arena)
+        } catch {
             let fault = PayloadFault(error)
             throw Misfit(message: "the payload cannot be encoded as \(name): \(fault)", path: fault.path)
         }
@@ -97,22 +98,9 @@ struct WrittenPayload {
         return .string(Array((number.isNaN ? "NaN" : number > 0 ? "Infinity" : "-Infinity").utf8))
     }
 
-    private static func withBytes(_ value: StoredValue) throws(Misfit) -> StoredValue {
-        if let bytes = try bytes(writtenAs: value, prefix: "$") { return .string(bytes) }
-        switch value {
-        case .array(let elements): return .array(try elements.map(withBytes))
-        case .object(let members):
-            return .object(
-                try members.map { member throws(Misfit) in
-                    StoredMember(key: member.key, value: try withBytes(member.value))
-                })
-        default: return value
-        }
-    }
-
-    private static func bytes(writtenAs value: StoredValue, prefix: String) throws(Misfit) -> [UInt8]? {
+    private static func bytes(writtenAs value: StoredValue) throws(Misfit) -> [UInt8]? {
         guard case .object(let members) = value, members.count == 1, case .string(let digits) = members[0].value,
-            let encoding = ByteText.encodings.first(where: { members[0].key.elementsEqual((prefix + $0).utf8) })
+            let encoding = ByteText.encodings.first(where: { members[0].key.elementsEqual($0.utf8) })
         else { return nil }
         guard let bytes = ByteText.bytes(String(decoding: digits, as: UTF8.self), encoding: encoding) else {
             throw Misfit(message: "the payload has text that is not valid \(encoding)")

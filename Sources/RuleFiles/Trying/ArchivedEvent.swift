@@ -160,8 +160,8 @@ package final class ArchivedEvent: EventColumns {
         let text = String(decoding: values[place].bytes, as: UTF8.self)
         let bytes: [UInt8]?
         switch String(decoding: values[mark].bytes, as: UTF8.self) {
-        case "base64": bytes = ByteText.base64(text)
-        case "hex": bytes = ByteText.hex(text)
+        case "base64": bytes = ByteText.bytes(text, encoding: "base64")
+        case "hex": bytes = ByteText.bytes(text, encoding: "hex")
         default: return
         }
         guard let bytes else { throw BadLine(reason: "its payload does not match payload_encoding") }

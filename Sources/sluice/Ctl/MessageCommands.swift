@@ -18,11 +18,14 @@ struct PublishCommand: NodeCommand {
             topic: topic, payload: bytes.base64EncodedString(), payloadEncoding: .base64, qos: qos, retain: retain)
         request.encode = encode ? true : nil
         let result = try node.client.run(MessageOperations.publish, [request]).first
+        let hint = "; add --encode to encode it"
         guard let result, let id = result.id else {
-            throw ControlError(.rejected, "the message was not published: \(result?.message ?? "")")
+            let reason = (result?.message ?? "") + (result?.warning == nil ? "" : hint)
+            throw ControlError(.rejected, "the message was not published: \(reason)")
         }
+        let warning = result.warning.map { "Warning: \($0)\(hint).\n" } ?? ""
         try node.print(
-            result, text: "Published \(id)\(result.reasonCode == nil ? "" : "; it has no subscribers").\n")
+            result, text: "Published \(id)\(result.reasonCode == nil ? "" : "; it has no subscribers").\n" + warning)
     }
 }
 

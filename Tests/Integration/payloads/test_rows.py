@@ -17,6 +17,7 @@ from support.waiting import wait_for
 PROTO = """syntax = "proto3";
 message Battery { uint32 level = 1; }
 message State { Battery battery = 1; uint32 speed = 2; }
+message Command { uint32 max_speed = 1; bytes data = 2; }
 """
 SCHEMAS = {
     "car": {"type": "protobuf", "source": PROTO},
@@ -26,10 +27,13 @@ PAYLOADS = {
     "meters": {"topics": "cbor/#", "format": "cbor"},
     "packs": {"topics": "pack/#", "format": "msgpack"},
     "cars": {"topics": "car/#", "format": "protobuf", "schema": "car", "message": "State"},
+    "commands": {"topics": "device/+/cmd", "format": "protobuf", "schema": "car", "message": "Command"},
     "limited": {"topics": "limited/#", "format": "cbor", "schema": "limit"},
 }
 # State {battery {level: 7}}, which happens to be UTF-8.
 LEVEL_7 = bytes.fromhex("0a020807")
+# Command {data: ff 00 80}
+DATA = bytes.fromhex("1203ff0080")
 BINARY = bytes(range(256))
 SECRET = base64.b64encode(b"a secret of twenty-four b").decode()
 
@@ -115,6 +119,14 @@ def shared_rules(url: str) -> dict:
     republish("function", "schema_encode('car', json_decode(payload), 'State') AS cmd", "car/function", "${cmd}")
     republish("unchanged", "payload", "cbor/unchanged", "${payload}")
     republish("limited", "payload", "limited/out", "${payload}")
+    republish("raw", "payload", "device/1/cmd", "${payload}")
+    for name, source, payload in [
+        ("field", "cbor/field", '{"data": ${json:payload.data}}'),
+        ("envelope", "cbor/envelope", '{"data": ${json:payload}}'),
+        ("same", "device/same/cmd", "${payload}"),
+    ]:
+        action = {"republish": {"topic": f"device/from-{name}/cmd", "payload": payload}}
+        rules[name] = {"sql": f'SELECT payload FROM "{source}"', "actions": [action]}
     return rules
 
 
@@ -285,6 +297,11 @@ def test_encoded_bytes_are_base64_in_json_and_other_rules_are_unchanged(broker, 
         ("text", b'{"level":7}', "car/text", LEVEL_7),
         ("function", b'{"battery":{"level":7}}', "car/function", LEVEL_7),
         ("unchanged", reading(7), "cbor/unchanged", reading(7)),
+        ("unchanged", b"[1,2]", "cbor/unchanged", cbor2.dumps([1, 2])),
+        ("raw", b'{"maxSpeed":30}', "device/1/cmd", b"\x08\x1e"),
+        ("raw", b'{"data":{"$hex":"ff0080"}}', "device/1/cmd", DATA),
+        ("raw", b'{"data":{"$base64":"/wCA"}}', "device/1/cmd", DATA),
+        ("raw", DATA, "device/1/cmd", DATA),
         ("limited", b'{"n":9}', "limited/out", cbor2.dumps({"n": 9})),
     ],
 )
@@ -301,11 +318,68 @@ def test_a_republish_has_the_format_of_its_topic(broker, client, name, payload, 
         ("object", b'{"battery":{"level":-1}}', "cannot be encoded: battery.level: "),
         ("limited", b'{"n":10}', "cannot be encoded: n: "),
         ("text", b"{}", "the rendered payload is not JSON"),
+        ("raw", b'{"max_speed": 30', "the rendered payload is not JSON, at byte 16"),
+        ("raw", b'{"max_speed": 30}\0', "the rendered payload is not JSON, at byte 17"),
+        ("raw", b'\xef\xbb\xbf{"max_speed": 30}', "neither a JSON object nor valid protobuf"),
+        ("raw", b'{"data":{"$hex":"f"}}', "data: the text is not valid hex"),
+        ("raw", b'{"max_speed":1,"maxSpeed":2}', "max_speed: the field is set under both of its names"),
     ],
 )
 def test_a_value_that_does_not_fit_fails_the_republish(broker, client, name, payload, reason):
     client(broker).publish(f"command/{name}", payload, 1)
     wait_for(lambda: reason in json.dumps(broker.ask("dlq show")), 20, lambda: f"{reason} in {broker.ask('dlq show')}")
+
+
+@pytest.mark.parametrize(
+    "name, source, payload, expected",
+    [
+        ("field", "cbor/field", cbor2.dumps({"data": DATA[2:]}), DATA),
+        ("envelope", "cbor/envelope", cbor2.dumps(255), b"\x12\x02\x18\xff"),
+        ("same", "device/same/cmd", DATA[:-1], DATA[:-1]),
+    ],
+)
+def test_bytes_survive_a_republish(broker, client, name, source, payload, expected):
+    device = client(broker)
+    device.subscribe(f"device/from-{name}/cmd")
+    device.publish(source, payload, 1)
+    assert device.message().payload == expected
+
+
+def test_ctl_publish_encodes_bytes_and_warns_of_unencoded_json(broker, client):
+    device = client(broker)
+    device.subscribe("device/ctl/cmd")
+    command = ("publish", "device/ctl/cmd", '{"data": {"$hex": "ff0080"}}')
+    assert "Warning" not in broker.ctl(*command, "--encode").stdout
+    assert device.message().payload == DATA
+    assert "the payload is JSON, not protobuf; add --encode" in broker.ctl(*command).stdout
+    wait_for(
+        lambda: "the payload is JSON, not protobuf" in broker.ctl("payloads", "show", "commands").stdout,
+        20,
+        "the reason",
+    )
+
+
+def test_a_changed_declaration_restarts_only_the_rules_that_can_reach_it(sluice):
+    reaching = ["car/1/cmd", "car/${clientid}", "${topic}", "${topic}/cmd", "$delayed/5/car/1/cmd"]
+    topics = [*reaching, "out", "out/${clientid}", "car/${clientid}/alert", "${topic}/copy"]
+
+    def files(target: str) -> str:
+        rules = {
+            f"r{number}": {"sql": f'SELECT * FROM "in/{number}"', "actions": [{"republish": {"topic": topic}}]}
+            for number, topic in enumerate(topics)
+        }
+        return document(rules, {"out": {"topics": "car/+/cmd", "format": target}})
+
+    def matched() -> list:
+        return [broker.rule(f"r{number}")["matched"] for number in range(len(topics))]
+
+    broker = sluice(rules={"r.yaml": files("cbor")})
+    for number in range(len(topics)):
+        broker.ctl("publish", f"in/{number}", "{}")
+    wait_for(lambda: all(matched()), 20, "a message for each rule")
+    broker.write_rules("r.yaml", files("msgpack"))
+    broker.ask("rules reload")
+    assert matched() == [0 if topic in reaching else 1 for topic in topics]
 
 
 def test_a_republish_follows_a_change_of_its_target_format(sluice, client):
@@ -355,6 +429,25 @@ def test_a_field_that_the_schema_lacks_is_a_located_error(tmp_path):
             output
         )
     assert "did you mean `battery`?" in output
+
+
+def test_a_constant_command_that_cannot_be_encoded_is_a_located_error(tmp_path):
+    commands = [
+        ("device/1/cmd", '{"max_sped": 30}', True),
+        ("$delayed/5/device/${clientid}/cmd", '{"max_speed": -1}', True),
+        ("device/1/cmd", '{"max_speed": 30', True),
+        ("device/1/cmd", '{"maxSpeed": 30}', False),
+        ("device/1/cmd", '{"max_sped": ${qos}}', False),
+        ("device/1/${clientid}", '{"other": 30}', False),
+    ]
+    actions = [{"republish": {"topic": topic, "payload": payload}} for topic, payload, _ in commands]
+    rules = {"r": {"sql": 'SELECT * FROM "in"', "actions": actions}}
+    code, output = check(tmp_path, rules)
+    assert code == 1 and "did you mean `max_speed`?" in output, output
+    errors = [line for line in output.splitlines() if "cannot be encoded as Command" in line]
+    for _, payload, is_wrong in commands:
+        (number,) = [n for n, line in enumerate(document(rules).splitlines(), 1) if json.dumps(payload) in line]
+        assert any(f"r.yaml:{number}:" in line for line in errors) == is_wrong, output
 
 
 def test_paths_that_are_not_into_the_payload_are_not_checked(tmp_path):
