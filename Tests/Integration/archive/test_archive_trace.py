@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 
 import duckdb
 import pytest
@@ -230,6 +231,9 @@ def test_a_crash_is_named_without_recorded_deliveries_and_so_is_the_lack_of_even
     subscriber, publisher = client(broker, "absent", clean=False), client(broker)
     subscriber.subscribe("t/1")
     subscriber.disconnect()
+    # A client that left within the message's millisecond may have got it, so the trace would not name it.
+    left = time.time()
+    wait_for(lambda: time.time() > left + 0.002, what="a later millisecond")
     for topic, qos in ("t/1", 0), ("t/2", 1):
         publisher.publish(topic, "x", qos=qos)
     [queued], [bare] = identifiers(broker), identifiers(broker, "t/2")
