@@ -67,6 +67,13 @@ import Topics
         #expect(found.first { $0.code == .unknownField }?.hint == hint)
     }
 
+    @Test func `a NaN among the elements does not cost the others their rows`() throws {
+        let sql = #"FOREACH payload AS v DO v INCASE v > 100 FROM "meter/1""#
+        // NaN, 200, and the two infinities.
+        let payload: [UInt8] = [0x84, 0xF9, 0x7E, 0x00, 0x18, 0xC8, 0xF9, 0x7C, 0x00, 0xF9, 0xFC, 0x00]
+        #expect(try run(sql, topic: "meter/1", payload: payload) == [#"{"v":200}"#, #"{"v":"Infinity"}"#])
+    }
+
     @Test func `bytes in an array stay whole when it becomes text`() throws {
         let sql = #"SELECT str(payload.a) AS r FROM "meter/1""#
         let rows = try run(sql, topic: "meter/1", payload: [0xA1, 0x61, 0x61, 0x81, 0x42, 0xFF, 0x00])

@@ -51,10 +51,10 @@ extension Operators {
         if a.isUndefined || b.isUndefined { return a.kind == b.kind && op.holds(0) }
         if op == .matchesTopic { return try matchesTopic(a, b) }
         if a.kind == .string {
-            if b.isNumber { return op.holds(try orderOfNumber(b, text: a, reversed: true)) }
+            if b.isNumber { return try orderOfNumber(b, text: a, reversed: true).map(op.holds) ?? (op == .notEqual) }
             if b.isName { return op.holds(compareBytes(a.bytes, b.name)) }
         } else if b.kind == .string {
-            if a.isNumber { return op.holds(try orderOfNumber(a, text: b, reversed: false)) }
+            if a.isNumber { return try orderOfNumber(a, text: b, reversed: false).map(op.holds) ?? (op == .notEqual) }
             if a.isName { return op.holds(compareBytes(a.name, b.bytes)) }
         }
         return op.holds(order(a, b))
@@ -68,14 +68,22 @@ extension Operators {
         return TopicSyntax.matches(filter: filter.bytes, topic: topic.bytes)
     }
 
+    /// Differs from EMQX: the texts that ``Value/double(_:)`` gives for NaN and the infinities are these numbers.
+    /// - Returns: nil for NaN, which has no order.
     private static func orderOfNumber(
         _ number: Value, text: Value, reversed: Bool
-    ) throws(EvaluationError) -> Int {
+    ) throws(EvaluationError) -> Int? {
         let order: Int
         if let integer = NumberText.integer(text.bytes) {
             order = numberOrder(number, .integer(integer))
         } else if let float = NumberText.float(text.bytes) {
             order = numberOrder(number, .float(float))
+        } else if exactlyEqual(text, .double(.nan)) {
+            return nil
+        } else if exactlyEqual(text, .double(.infinity)) {
+            order = -1
+        } else if exactlyEqual(text, .double(-.infinity)) {
+            order = 1
         } else {
             // Digits beyond 64 bits; their words need memory for the length of this comparison only.
             let arena = Arena(chunkSize: 256)

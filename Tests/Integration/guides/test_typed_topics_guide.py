@@ -75,7 +75,10 @@ def test_the_files_run_in_a_broker(sluice, client, faulty_receiver):
     assert {path: [json.loads(body) for body in found] for path, found in bodies.items()} == {
         "/": [{"serial": SERIAL, "level": 4}],
         "/power": [{"watts": 230.5}],
-        "/metrics": [{"device": "pump", "name": "Flow", "value": value} for value in (0, 12)],
+        "/metrics": [
+            {"topic": f"spBv1.0/plant/{kind}/edge/pump", "name": "Flow", "value": value}
+            for kind, value in [("DBIRTH", 0), ("DDATA", 12)]
+        ],
     }
 
     def without_ids_and_times(lines):

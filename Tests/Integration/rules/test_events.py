@@ -164,7 +164,7 @@ def test_access_control_says_what_is_decided_today(story):
     assert checks == {
         ("subject", "subscribe", "t/+"), ("subject", "subscribe", "shared/x"), ("other", "subscribe", "own"),
         ("other", "publish", "t/1"), ("other", "publish", "t/2"), ("other", "publish", "nobody/listens"),
-        ("other", "publish", "own")}
+        ("other", "publish", "own"), ("other", "publish", "typed")}
     assert {(line["result"], line["authz_source"]) for line in of(lines, "client.check_authz_complete")} == {("allow", "default")}
 
 
