@@ -19,12 +19,14 @@ final class ProtobufPathReader: PayloadPathReader {
     private let memory: ProtobufMemory
     private let type: UnsafePointer<ProtobufMessage>
     private let paths: UnsafeBufferPointer<Path>
+    private let scalars: ProtobufScalarPaths?
 
     init(_ paths: [SlotPath], of type: UnsafePointer<ProtobufMessage>, ownedBy schemaMemory: ProtobufMemory) {
         let memory = ProtobufMemory()
         self.schemaMemory = schemaMemory
         self.memory = memory
         self.type = Self.pruned(type, to: paths.map { $0.steps[...] }, depth: 1, in: memory)
+        scalars = ProtobufScalarPaths(paths, of: type, in: memory)
         let copies = paths.map { path in
             let steps = path.steps.map { step in
                 switch step {
@@ -38,6 +40,17 @@ final class ProtobufPathReader: PayloadPathReader {
     }
 
     func read(_ bytes: Bytes, into slots: UnsafeMutableBufferPointer<JSONSlot>, in arena: Arena) throws(EvaluationError)
+    {
+        if let scalars, let first = slots.baseAddress {
+            for path in paths { slots[path.slot] = JSONSlot() }
+            if scalars.read(bytes, into: first, in: arena) { return }
+        }
+        try decode(bytes, into: slots, in: arena)
+    }
+
+    @inline(never)
+    private func decode(_ bytes: Bytes, into slots: UnsafeMutableBufferPointer<JSONSlot>, in arena: Arena)
+        throws(EvaluationError)
     {
         let root = try ProtobufDecoder.read(bytes, as: type, isChecking: false, in: arena)
         for path in paths {

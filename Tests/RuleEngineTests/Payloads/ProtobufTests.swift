@@ -178,6 +178,34 @@ import Testing
         }
     }
 
+    @Test func `paths to scalars give the values and faults of the decoder`() throws {
+        func reader(_ paths: String) throws -> any PayloadPathReader {
+            let steps = paths.split(separator: " ").map {
+                $0.split(separator: ".").map { JSONPathStep.key(String($0)) }
+            }
+            return try #require(codec.reader(of: steps.enumerated().map { SlotPath(steps: $1, slot: $0) }))
+        }
+        let paths = "level name next.level next.next.level gear big speed blob"
+        // A name that the type lacks leaves all paths to the decoder.
+        let readers = [try reader(paths), try reader(paths + " no")]
+        let pieces = Self.fields + ["1a00", "1a020809", "1a0108", "0a00", "7801", "1201ff", "00", "4d00", "c00401"]
+        let slots = UnsafeMutableBufferPointer<JSONSlot>.allocate(capacity: 9)
+        defer { slots.deallocate() }
+        var random = SplitMix64(seed: 2)
+        for count in 0..<600 {
+            bench.arena.reset()
+            let payload = try bytes(
+                (0..<count % 7).map { _ in pieces[Int.random(in: pieces.indices, using: &random)] }.joined())
+            let results = try readers.map { reader -> [String] in
+                if let found = fault({ try reader.read(payload, into: slots, in: bench.arena) }) {
+                    return [found.description]
+                }
+                return try (0..<8).map { try bench.encoded(try slots[$0].value(in: bench.arena)) }
+            }
+            #expect(results[0] == results[1])
+        }
+    }
+
     @Test func `encoding gives the bytes that were decoded`() throws {
         let payload = try bytes(Self.fields.joined())
         #expect(try encode(codec.decode(payload, in: bench.arena)) == Array(payload))

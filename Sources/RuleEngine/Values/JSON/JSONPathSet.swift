@@ -134,6 +134,8 @@ package struct JSONSlot: BitwiseCopyable {
         return stored
     }
 
+    @inline(__always) var isUndefined: Bool { stored.isUndefined }
+
     /// The bytes of a string; nil for anything else.
     var string: Bytes? { stored.kind == .string && slice == nil ? stored.bytes : nil }
 
