@@ -195,7 +195,7 @@ package final class CompiledRule: @unchecked Sendable {
 
     /// - Returns: the error if the event's topic or payload cannot be read.
     @inline(never)
-    func declarePayload(of event: any EventColumns, in context: EvaluationContext) -> EvaluationError? {
+    private func declarePayload(of event: any EventColumns, in context: EvaluationContext) -> EvaluationError? {
         do { try context.declarePayload(of: event, in: options.resources.payloads) } catch { return error }
         return nil
     }

@@ -5,8 +5,10 @@
 package final class RuleGroup: @unchecked Sendable {
     package let rules: [CompiledRule]
     private let paths: PayloadPaths
-    /// The position of a rule that knows the binary formats of the group's topics; negative if they have none.
-    private let typedRule: Int
+    /// Nil if no topic of the group has a binary format.
+    private let catalog: PayloadCatalog?
+    /// Set if FROM alone tells the binary format, so that no topic is looked up.
+    private let declaration: PayloadDeclaration?
     /// The same rules, kept by ``rules``, and for each the slots of its paths: memory, so that going through it counts no
     /// owners.
     private let entries: UnsafeMutableBufferPointer<Entry>
@@ -18,7 +20,14 @@ package final class RuleGroup: @unchecked Sendable {
 
     package init(_ rules: [CompiledRule]) {
         self.rules = rules
-        typedRule = rules.firstIndex(where: \.mayBeTyped) ?? -1
+        let typed = rules.first(where: \.mayBeTyped)
+        catalog = typed?.options.resources.payloads
+        declaration = typed?.declarations.first { declaration in
+            declaration.codec != nil
+                && typed?.topics.allSatisfy {
+                    if case .filter(let filter) = $0 { declaration.covers(filter: filter) } else { false }
+                } == true
+        }
         var union: [[Reference.Step]] = []
         var numbers: [String: Int32] = [:]
         var maps: [[Int32]] = []
@@ -47,7 +56,7 @@ package final class RuleGroup: @unchecked Sendable {
         entries.deallocate()
     }
 
-    /// Evaluates all rules for an event, in order; `body` gets each rule with its outcome and its rows.
+    /// Evaluates all rules for an event that their FROM matches, in order; `body` gets each rule with its outcome and its rows.
     ///
     /// The arena is reset by the caller, before or after. `rows` holds the rows of the rule that `body` is called for.
     package func evaluate(
@@ -55,7 +64,7 @@ package final class RuleGroup: @unchecked Sendable {
         _ body: (CompiledRule, Outcome) -> Void
     ) {
         context.frame.payload.begin(paths)
-        if typedRule >= 0, let failure = rules[typedRule].declarePayload(of: event, in: context) {
+        if catalog != nil, let failure = declarePayload(of: event, in: context) {
             rows.removeAll()
             for rule in rules { body(rule, .failed(failure)) }
             return
@@ -67,5 +76,21 @@ package final class RuleGroup: @unchecked Sendable {
                 body(rule, rule.run(event, in: context, map: entry.map.baseAddress, rows: rows))
             }
         }
+    }
+
+    /// - Returns: the error if the event's topic or payload cannot be read.
+    @inline(never)
+    private func declarePayload(of event: any EventColumns, in context: EvaluationContext) -> EvaluationError? {
+        do throws(EvaluationError) {
+            if let declaration {
+                assert(
+                    (try? catalog?.declaration(for: event.value(of: .topic, in: context).bytes)) === declaration,
+                    "The event's topic matches FROM.")
+                try context.declarePayload(of: event, as: declaration)
+            } else if let catalog {
+                try context.declarePayload(of: event, in: catalog)
+            }
+        } catch { return error }
+        return nil
     }
 }

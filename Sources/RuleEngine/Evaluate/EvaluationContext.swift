@@ -61,15 +61,27 @@ package final class EvaluationContext {
     func declarePayload(of event: any EventColumns, in catalog: PayloadCatalog) throws(EvaluationError) {
         arena.forgetPayloads()
         let topic = try event.value(of: .topic, in: self).bytes
-        guard let declaration = catalog.declaration(for: topic), let codec = declaration.codec else {
+        guard let declaration = catalog.declaration(for: topic), declaration.format != .json else {
             guard try isTopicRefused(event) || catalog.hasBrokenDeclaration(for: topic) else { return }
             return arena.declare(opaque: try event.value(of: .payload, in: self))
         }
+        try declarePayload(of: event, as: declaration)
+    }
+
+    /// - Parameter declaration: that of the event's topic, with a binary format.
+    @inline(__always)
+    func declarePayload(of event: any EventColumns, as declaration: PayloadDeclaration) throws(EvaluationError) {
+        arena.forgetPayloads()
         let payload = try event.value(of: .payload, in: self)
         guard payload.kind == .string else { return }
         let definitions =
             declaration.format == .sparkplug ? try event.value(of: .sparkplugMetrics, in: self) : .undefined
-        arena.declare(payload: payload.bytes, codec: codec, name: declaration.formatID, definitions: definitions)
+        guard arena.typedPayload.serial != declaration.serial else {
+            return arena.declare(next: payload.bytes, definitions: definitions)
+        }
+        arena.declare(
+            payload: payload.bytes, codec: declaration.codec, name: declaration.formatID, definitions: definitions)
+        arena.typedPayload.serial = declaration.serial
     }
 
     /// Only such a message has a topic to which `$delayed`, `rewrite` rules or a mountpoint are still to be applied.

@@ -19,14 +19,15 @@ struct PathReaders {
     private var lastKey: Key?
     private var lastReader: (any PayloadPathReader)?
 
+    /// The reader that was found last, if it is for these paths and this codec.
+    /// - Parameter serial: of the paths.
     @inline(__always)
-    mutating func reader(of paths: PayloadPaths, _ codec: any PayloadCodec) -> (any PayloadPathReader)? {
-        let key = Key(paths: paths.serial, codec: ObjectIdentifier(codec))
-        return key == lastKey ? lastReader : find(key, paths, codec)
+    func last(serial: Int, codec: ObjectIdentifier?) -> (any PayloadPathReader)? {
+        lastKey?.paths == serial && lastKey?.codec == codec ? lastReader : nil
     }
 
-    private mutating func find(_ key: Key, _ paths: PayloadPaths, _ codec: any PayloadCodec) -> (any PayloadPathReader)?
-    {
+    mutating func reader(of paths: PayloadPaths, _ codec: any PayloadCodec) -> (any PayloadPathReader)? {
+        let key = Key(paths: paths.serial, codec: ObjectIdentifier(codec))
         var reader = entries[key]?.reader
         if reader == nil {
             guard let made = codec.reader(of: paths.paths) else { return nil }

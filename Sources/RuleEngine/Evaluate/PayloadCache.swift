@@ -76,8 +76,8 @@ final class PayloadCache {
             let arena = frame.arena
             if payload.kind != .string {
                 try paths.read(payload, into: slots, in: arena)
-            } else if let codec = arena.codec(of: payload.bytes) {
-                try read(typed: payload.bytes, codec, arena)
+            } else if arena.isTyped(payload.bytes) {
+                try read(typed: payload.bytes, arena)
             } else if try !readQuickly(payload.bytes, arena) {
                 try paths.pathSet.read(payload.bytes, into: slots, in: arena)
                 shape?.pointee.note(payload.bytes, paths.pathSet, in: arena)
@@ -91,8 +91,11 @@ final class PayloadCache {
     }
 
     @inline(never)
-    private func read(typed payload: Bytes, _ codec: any PayloadCodec, _ arena: Arena) throws(EvaluationError) {
-        if let reader = readers.reader(of: paths, codec) { return try reader.read(payload, into: slots, in: arena) }
+    private func read(typed payload: Bytes, _ arena: Arena) throws(EvaluationError) {
+        let last = readers.last(serial: serial, codec: arena.typedPayload.codecID)
+        if let reader = last ?? arena.typedPayload.codec.flatMap({ readers.reader(of: paths, $0) }) {
+            return try reader.read(payload, into: slots, in: arena)
+        }
         try paths.read(try arena.decode(payload), into: slots, in: arena)
     }
 

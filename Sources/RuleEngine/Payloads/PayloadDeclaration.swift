@@ -39,6 +39,8 @@ package final class PayloadDeclaration: Sendable {
     package let onInvalid: InvalidAction
     /// Changes with the declaration and with its schema.
     package let contentHash: String
+    /// Tells it from other declarations without counting a reference.
+    let serial = CacheSerial.next()
 
     /// - Parameter message: for protobuf, and for no other format.
     package init(

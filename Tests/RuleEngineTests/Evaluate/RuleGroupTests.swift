@@ -37,6 +37,33 @@ private final class CountingEvent: EventColumns {
         #expect(event.reads["payload"] == 1)
     }
 
+    @Test(arguments: [#""c/+""#, #""+/1""#, #""c/+", "m/+""#])
+    func `each event is read in the format of its own topic`(from: String) throws {
+        let catalog = PayloadCatalog(declarations: [
+            PayloadDeclaration(name: "c", topics: ["c/#"], format: .cbor),
+            PayloadDeclaration(name: "m", topics: ["m/#"], format: .msgpack),
+        ])
+        let options = CompileOptions(resources: RuleResources(payloads: catalog))
+        func group(_ from: String) throws -> RuleGroup {
+            let sql = "SELECT payload.a AS a FROM \(from) WHERE payload.a = 1"
+            return RuleGroup([try #require(CompiledRule.compile(sql: sql, id: "r", options: options).rule)])
+        }
+        let cbor = (group: try group(from), topic: "c/1", first: UInt8(0xA1), key: UInt8(0x61))
+        let msgpack = (
+            group: from == #""c/+""# ? try group(#""m/+""#) : cbor.group, topic: "m/1", first: UInt8(0x81),
+            key: UInt8(0xA1)
+        )
+        let context = EvaluationContext(node: "n")
+        var outcomes: [Outcome] = []
+        for (one, value) in [(cbor, 1), (cbor, 2), (msgpack, 1), (msgpack, 2), (cbor, 1)] {
+            context.arena.reset()
+            let payload = StoredValue.string([one.first, one.key, 0x61, UInt8(value)])
+            let event = DictionaryEvent([("topic", .text(one.topic)), ("payload", payload)])
+            one.group.evaluate(event, in: context, rows: RowList()) { outcomes.append($1) }
+        }
+        #expect(outcomes == [.passed(1), .noResult, .passed(1), .noResult, .passed(1)])
+    }
+
     @Test func `a payload that is not JSON fails each rule that reads it, and no other`() throws {
         let rules = try ["SELECT payload.a as a FROM t", "SELECT qos FROM t", "SELECT payload.b as b FROM t"].map {
             try #require(CompiledRule.compile(sql: $0, id: "r").rule)

@@ -10,6 +10,10 @@ struct TypedPayload {
     var start: UnsafeRawPointer?
     /// Stays after a reset, so that the next payload of the same format counts no reference.
     var codec: (any PayloadCodec)?
+    /// The codec's identity, which is compared without counting a reference.
+    var codecID: ObjectIdentifier?
+    /// The ``PayloadDeclaration/serial`` that ``codec`` and ``name`` are from, if it is known.
+    var serial: Int?
     var definitions = Value.undefined
     var decoded = Value.undefined
     /// See ``PayloadDeclaration/formatID``.
@@ -31,13 +35,24 @@ extension Arena {
     ///   - definitions: the message's column `sparkplug_metrics`, if it has one.
     package func declare(payload: Bytes, codec: (any PayloadCodec)?, name: String = "", definitions: Value = .undefined)
     {
-        typedPayload.count = codec == nil ? -1 : payload.count
+        typedPayload.count = -1
         guard let codec else { return }
+        if typedPayload.codecID != ObjectIdentifier(codec) {
+            typedPayload.codec = codec
+            typedPayload.codecID = ObjectIdentifier(codec)
+        }
+        if typedPayload.name != name { typedPayload.name = name }
+        typedPayload.serial = nil
+        declare(next: payload, definitions: definitions)
+    }
+
+    /// Gives a payload the format that was declared last.
+    @inline(__always)
+    func declare(next payload: Bytes, definitions: Value) {
+        typedPayload.count = payload.count
         typedPayload.start = payload.baseAddress
         typedPayload.definitions = definitions
         typedPayload.decoded = .undefined
-        if typedPayload.codec !== codec { typedPayload.codec = codec }
-        if typedPayload.name != name { typedPayload.name = name }
         if !typedPayload.others.isEmpty { typedPayload.others.removeAll(keepingCapacity: true) }
     }
 
@@ -75,7 +90,14 @@ extension Arena {
     /// The codec of a text that is a declared payload; nil for any other.
     @inline(__always)
     package func codec(of text: Bytes) -> (any PayloadCodec)? {
-        typedPayload.count >= 0 && isDeclared(text) ? typedPayload.codec : nil
+        isTyped(text) ? typedPayload.codec : nil
+    }
+
+    /// Whether the text is a declared payload.
+    @inline(__always)
+    func isTyped(_ text: Bytes) -> Bool {
+        guard typedPayload.count >= 0 else { return false }
+        return text.baseAddress == typedPayload.start && text.count == typedPayload.count || isDeclared(text)
     }
 
     /// Undefined for a text that is not the declared payload.
