@@ -107,7 +107,10 @@ import Testing
         (#""datatype":"Int8","value":128"#, "value"), (#""datatype":"UInt8","value":-1"#, "value"),
         (#""datatype":"Int32","value":1.5"#, "value"), (#""datatype":"FloatArray","value":[1e300]"#, "value"),
         (#""datatype":"StringArray","value":[1]"#, "value"), (#""datatype":"Integer","value":1"#, "datatype"),
-        (#""value":1"#, "datatype"),
+        (#""value":1"#, "datatype"), (#""datatype":"Int8","int_value":300"#, "int_value"),
+        (#""datatype":1,"int_value":4294967167"#, "int_value"), (#""datatype":5,"int_value":4294967295"#, "int_value"),
+        (#""datatype":7,"long_value":4294967296"#, "long_value"),
+        (#""properties":{"keys":["k"],"values":[{"type":1,"value":128}]}"#, "properties.values[1].value"),
     ])
     func `a value that does not fit is an error with its path`(fields: String, member: String) {
         let error = #expect(throws: EvaluationError.self) { try encode("{},{\(fields)}") }
@@ -120,6 +123,45 @@ import Testing
         #expect(try encode(decoded) == encode(metrics))
         #expect(try run("SELECT spb_encode(json_decode(payload)) = payload AS r", encode(metrics)) == ["true"])
         #expect(try each("m.int_value", of: #"{"datatype":1,"int_value":255,"value":3}"#) == ["3"])
+    }
+
+    @Test func `a negative number on the wire is pointed to value`() {
+        let error = #expect(throws: EvaluationError.self) { try encode(#"{"datatype":3,"int_value":-5}"#) }
+        #expect(error?.explanation.contains("as `value`") == true)
+    }
+
+    @Test func `spb_encode takes a number that does not fit its datatype`() throws {
+        let sql = #"SELECT bin2hexstr(spb_encode(json_decode('{"metrics":[{"datatype":1,"int_value":300}]}'))) AS r"#
+        #expect(try run(sql, encode("{}")) == [#""1205200150AC02""#])
+    }
+
+    @Test(arguments: [
+        (#""template_value":{"metrics":[{"name":"rpm","datatype":3,NUMBER}]}"#, "value.metrics[1]"),
+        (#""template_value":{"parameters":[{"type":3,NUMBER}]}"#, "template_value.parameters[1]"),
+        (
+            #""dataset_value":{"types":[7,3],"rows":[{"elements":[{"int_value":1},{NUMBER}]}]}"#,
+            "value.rows[1].elements[2]"
+        ),
+        (#""properties":{"keys":["engLow"],"values":[{"type":3,NUMBER}]}"#, "properties.values[1]"),
+    ])
+    func `a value inside a metric has its type`(fields: String, path: String) throws {
+        let metric = "{" + fields.replacing("NUMBER", with: #""int_value":4294967289"#) + "}"
+        #expect(try each("m.\(path).value", of: metric) == ["-7"])
+        #expect(try encode(each("m", of: metric)[0]) == encode(metric))
+        #expect(try encode("{" + fields.replacing("NUMBER", with: #""value":-7"#) + "}") == encode(metric))
+    }
+
+    @Test(arguments: [
+        ("spBv1.0/+/DDATA/#", false), ("spBv1.0/+/+/+", false), ("spBv1.0/g/#", false), ("spBv1.0/+/+", true),
+        ("spBv1.0/+/#", true), ("site/spBv1.0/STATE/+", true), ("STATE/+", true),
+    ])
+    func `only a filter that matches STATE messages has their fields`(filter: String, isValid: Bool) {
+        var resources = RuleResources()
+        resources.payloads = catalog
+        let (_, diagnostics) = CompiledRule.compile(
+            sql: #"SELECT payload.online AS r FROM "\#(filter)""#, id: "r",
+            options: CompileOptions(resources: resources))
+        #expect(diagnostics.contains { $0.code == .unknownField } == !isValid)
     }
 
     @Test func `a metric gets its name and datatype from the birth`() throws {

@@ -31,6 +31,17 @@ function payloadColumn(message) {
 }
 
 /**
+ * The names that an archived Sparkplug message's aliases had.
+ * @param {LiveMessage | ArchiveRow} message
+ * @returns {Sample}
+ */
+function aliasColumn(message) {
+  const detail = ("detail" in message && message.detail) || "";
+  const names = indentJSON(detail)?.startsWith("{") && JSON.parse(detail).sparkplug_metrics;
+  return Array.isArray(names) ? { sparkplug_metrics: names } : {};
+}
+
+/**
  * @param {LiveMessage | ArchiveRow} message
  * @returns {Sample}
  */
@@ -44,6 +55,7 @@ export function sampleOf(message) {
     clientid: message.clientid,
     username: username || undefined,
     ...payloadColumn(message),
+    ...aliasColumn(message),
   };
 }
 

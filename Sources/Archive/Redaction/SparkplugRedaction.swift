@@ -26,13 +26,18 @@ enum SparkplugRedaction {
     static func isValue(_ key: Bytes) -> Bool { valueKeys.contains { key.equals($0) } }
 
     /// Whether the object's value is redacted under one of its two names.
-    static func hidesValue(of object: Value, _ paths: MemberPaths, _ scratch: OutputBuffer) -> Bool {
+    /// - Parameter parents: the path to the object.
+    static func hidesValue(
+        of object: Value, below parents: Slice<UnsafeMutableBufferPointer<Bytes>>, _ paths: MemberPaths,
+        _ scratch: OutputBuffer
+    ) -> Bool {
         guard let field = object.members.first(where: { isValue($0.key) && !$0.key.equals("value") }) else {
             return false
         }
         func isRedacted(_ key: Bytes) -> Bool {
             paths.occur(
                 in: key, as: .memberName, below: CollectionOfOne(Value.string("metrics").bytes), scratch: scratch)
+                || paths.occur(in: key, as: .memberName, below: parents, scratch: scratch)
         }
         return isRedacted(field.key) || isRedacted(Value.string("value").bytes)
     }

@@ -43,7 +43,8 @@ struct ValueFilter {
         case .object:
             guard depth < keys.count else { throw .depthLimit }
             if try isOmitted(value) { return .undefined }
-            let hidesValue = mayHaveMetrics && SparkplugRedaction.hidesValue(of: value, paths, scratch)
+            let hidesValue =
+                mayHaveMetrics && SparkplugRedaction.hidesValue(of: value, below: keys[..<depth], paths, scratch)
             return try Self.changed(value.members, in: arena) { member throws(EvaluationError) -> Member?? in
                 if hidesValue, SparkplugRedaction.isValue(member.key) { return .some(nil) }
                 return try filtered(member: member, depth: depth).map {

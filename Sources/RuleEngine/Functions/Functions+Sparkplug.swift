@@ -110,7 +110,7 @@ private struct SparkplugCall {
 
     func encoded(_ value: Value) throws(EvaluationError) -> Value {
         let message = try codec()
-        let encoder: any PayloadCodec = message === SparkplugSchema.payload ? SparkplugCodec.shared : message
+        let encoder: any PayloadCodec = message === SparkplugSchema.payload ? SparkplugCodec.unchecked : message
         return try encoder.encoded(value, in: arena)
     }
 

@@ -87,4 +87,17 @@ package final class PayloadDeclaration: Sendable {
 
     /// The type of its payloads.
     package var type: PayloadType { validator?.type ?? codec?.type ?? .any }
+
+    /// The type of the payloads that a filter within its topics matches.
+    func type(under filter: String) -> PayloadType {
+        guard format == .sparkplug else { return type }
+        // `spBv1.0/+/DDATA/#` could match only the STATE of a host with the name DDATA.
+        let isOfOneType = ["BIRTH", "DEATH", "DATA", "CMD"].contains {
+            filter.hasSuffix("/N\($0)/#") || filter.hasSuffix("/D\($0)/#")
+        }
+        let mayBeState =
+            !covers(filter: filter) || FilterRelation.overlap(filter, "spBv1.0/STATE/+")
+            || filter.split(separator: "/").dropLast().last == "STATE"
+        return mayBeState && !isOfOneType ? SparkplugCodec.typeWithState : type
+    }
 }

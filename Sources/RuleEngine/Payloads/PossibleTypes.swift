@@ -22,7 +22,7 @@ struct PossibleTypes {
             topics.map { topic in
                 guard case .filter(let filter) = topic else { return .any }
                 let covering = declarations.first { $0.topics.contains { FilterRelation.isSubset(filter, of: $0) } }
-                return covering?.type ?? .any
+                return covering?.type(under: filter) ?? .any
             })
     }
 

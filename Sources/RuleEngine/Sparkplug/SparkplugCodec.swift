@@ -6,29 +6,41 @@ package import Buffers
 /// The codec has no state. A message's definitions are a column of its event (``SparkplugResolution/definitions``), so
 /// they are archived and replayed with it, and a later birth cannot change them.
 package final class SparkplugCodec: PayloadCodec {
-    package static let shared = SparkplugCodec()
+    package static let shared = SparkplugCodec(checksRanges: true)
+    /// For EMQX's functions, which encode any `int_value` whatever its datatype.
+    static let unchecked = SparkplugCodec(checksRanges: false)
     /// Has only the fields on the wire, so that a payload can be changed and encoded again.
     package static var withoutBirth: any PayloadCodec { SparkplugSchema.payload }
 
-    package var type: PayloadType {
-        let metric = Self.adding(
-            ["value": { .any }, "unknown_alias": { .scalar("a boolean") }],
-            to: SparkplugSchema.schema.codec(named: "Payload.Metric")?.type ?? .any)
-        // A declaration of `spBv1.0/#` covers the JSON of STATE messages too.
-        return Self.adding(
-            ["metrics": { .array { metric } }, "online": { .scalar("a boolean") }], to: SparkplugSchema.payload.type)
+    private let checksRanges: Bool
+
+    private init(checksRanges: Bool) { self.checksRanges = checksRanges }
+
+    package var type: PayloadType { Self.addingValues(to: SparkplugSchema.payload.type) }
+
+    /// The type for a filter that also matches the JSON of STATE messages.
+    static var typeWithState: PayloadType {
+        guard case .object(let name, var members, let others) = shared.type else { return .any }
+        members["online"] = { .scalar("a boolean") }
+        return .object(name: name, members: members, others: others)
     }
 
-    private static func adding(_ added: [String: PayloadType.Part], to type: PayloadType) -> PayloadType {
-        guard case .object(let name, let members, let others) = type else { return type }
-        return .object(name: name, members: members.merging(added) { $1 }, others: others)
+    private static func addingValues(to type: PayloadType) -> PayloadType {
+        if case .array(let element) = type { return .array { addingValues(to: element()) } }
+        guard case .object(let name, let fields, let others) = type else { return type }
+        var members = fields.mapValues { field -> PayloadType.Part in { addingValues(to: field()) } }
+        if fields["int_value"] != nil { members["value"] = { .any } }
+        if fields["alias"] != nil { members["unknown_alias"] = { .scalar("a boolean") } }
+        return .object(name: name, members: members, others: others)
     }
 
     /// With the definitions that the arena has for this payload.
     package func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
         let payload = try SparkplugSchema.payload.decode(bytes, in: arena)
         let definitions = SparkplugDefinitions(arena.definitions(of: bytes), of: payload)
-        return try SparkplugFields.mapMetrics(of: payload, in: arena) { (position, metric) throws(EvaluationError) in
+        let nesting = SparkplugNesting(direction: .decode, arena: arena)
+        return try SparkplugFields.mapMetrics(of: payload, in: arena) { (position, sent) throws(EvaluationError) in
+            let metric = SparkplugFields(try nesting.convertingParts(of: sent.object))
             let definition = definitions.definition(of: metric, at: position)
             var draft = try SparkplugFields.Draft(metric.object, room: 3, in: arena)
             if metric["name"].bytes.isEmpty, metric.alias != nil {
@@ -51,9 +63,14 @@ package final class SparkplugCodec: PayloadCodec {
 
     /// A metric may have `value` in place of its field on the wire, and its datatype's name in place of the number.
     package func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
+        let nesting = SparkplugNesting(direction: .encode(checksRanges: checksRanges), arena: arena)
         let payload = try SparkplugFields.mapMetrics(of: value, in: arena) {
             (position, metric) throws(EvaluationError) in
-            do throws(EvaluationError) { return try SparkplugValueWriter.wireForm(of: metric, in: arena) } catch {
+            do throws(EvaluationError) {
+                let wire = try SparkplugValueWriter.wireForm(
+                    of: metric, type: metric["datatype"], at: "datatype", checksRanges: checksRanges, in: arena)
+                return try nesting.convertingParts(of: wire)
+            } catch {
                 guard case .encodePayload(let fault) = error else { throw error }
                 throw .encodePayload(fault.under(position: position).under(key: Value.string("metrics").bytes))
             }

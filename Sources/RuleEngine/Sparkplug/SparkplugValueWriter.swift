@@ -2,18 +2,28 @@ import Buffers
 
 /// Moves a metric's `value` into the field that its datatype has on the wire. It does not use the arena's scratch buffer.
 enum SparkplugValueWriter {
+    /// - Parameters:
+    ///   - metric: or a property's value, a parameter or a data set's element.
+    ///   - typeKey: the member that has `type`; nil for an element, whose column has it.
     /// - Returns: the metric with only the schema's fields.
     /// - Throws: ``EvaluationError/encodePayload(_:)`` with a path from the metric.
-    static func wireForm(of metric: SparkplugFields, in arena: Arena) throws(EvaluationError) -> Value {
+    static func wireForm(
+        of metric: SparkplugFields, type: Value, at typeKey: StaticString?, checksRanges: Bool, in arena: Arena
+    ) throws(EvaluationError) -> Value {
+        var typePath: String { typeKey?.description ?? "value" }
         let value = metric["value"]
-        let datatype = SparkplugDatatype(metric["datatype"])
+        let datatype = SparkplugDatatype(type)
         var draft = try SparkplugFields.Draft(metric.object, room: 1, in: arena)
         draft.set("value", .undefined)
         draft.set("unknown_alias", .undefined)
         if let datatype {
-            draft.set("datatype", .integer(datatype.rawValue))
-        } else if metric["datatype"].isText {
-            throw fault("expected a number, or a name such as Int32, Double, Boolean or String", at: "datatype")
+            if let typeKey { draft.set(typeKey, .integer(datatype.rawValue)) }
+        } else if type.isText {
+            throw fault("expected a number, or a name such as Int32, Double, Boolean or String", at: typePath)
+        }
+        if checksRanges, value.isUndefined {
+            try check(metric["int_value"], as: datatype, at: "int_value")
+            try check(metric["long_value"], as: datatype, at: "long_value")
         }
         // A decoded metric keeps its wire form, unless its `value` was changed.
         guard !value.isUndefined,
@@ -23,10 +33,25 @@ enum SparkplugValueWriter {
         draft.set("is_null", value.kind == .null ? .true : .undefined)
         guard value.kind != .null else { return draft.object }
         guard let datatype = datatype ?? (value.kind == .boolean ? .boolean : value.isText ? .string : nil) else {
-            throw fault("a metric with such a value needs a datatype, such as Int32 or Double", at: "datatype")
+            throw fault("a metric with such a value needs a datatype, such as Int32 or Double", at: typePath)
         }
         draft.set(datatype.field, try field(value, as: datatype, arena))
         return draft.object
+    }
+
+    /// An integer on the wire has its datatype's width, or is a negative one in two's complement of 32 or 64 bits.
+    private static func check(_ sent: Value, as datatype: SparkplugDatatype?, at field: String) throws(EvaluationError)
+    {
+        let sent = sent.kind == .float ? Int(exactly: sent.float).map(Value.integer) ?? sent : sent
+        if sent.kind == .integer, sent.integer < 0 {
+            throw fault("the field is unsigned; give a negative number as `value`, with a datatype", at: field)
+        }
+        guard let datatype, datatype.isInteger, let bits = SparkplugFields.unsigned(sent) else { return }
+        let width = 8 * datatype.byteCount
+        let isNegative = ~bits >> (width - 1) == 0 || (bits ^ 0xFFFF_FFFF) >> (width - 1) == 0
+        guard bits >> width == 0 || datatype.isSigned && isNegative else {
+            throw fault("the number does not fit the \(width) bits of its datatype", at: field)
+        }
     }
 
     private static func field(_ value: Value, as datatype: SparkplugDatatype, _ arena: Arena) throws(EvaluationError)

@@ -155,7 +155,17 @@ extension RepublishAction {
         if let other = event.republishedBy, other == ruleID { return nil }
         let topic = try self.topic.bytes(row: row, context: context)
         guard TopicSyntax.isName(topic) else {
-            throw .badArgument(function: "republish", reason: "the rendered topic is not a valid topic name")
+            let cause =
+                if topic.isEmpty {
+                    "it is empty"
+                } else if topic.count > TopicSyntax.maximumLength {
+                    "it is longer than \(TopicSyntax.maximumLength) bytes"
+                } else if topic.contains(0) {
+                    "it has a NUL character"
+                } else {
+                    "it has the wildcard + or #; remove that in the SQL, for example with replace()"
+                }
+            throw .badArgument(function: "republish", reason: "the rendered topic is not a valid topic name: \(cause)")
         }
         var message = RepublishedMessage(
             topic: topic,

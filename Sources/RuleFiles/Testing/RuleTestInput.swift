@@ -32,7 +32,7 @@ enum RuleTestInput {
         var columns = fixedColumns(of: event, now + at, source: named ?? source)
         if event == .messagePublish, let topic = typed.sampleTopic { columns["topic"] = text(topic) }
         for entry in entries where !extras.contains(entry.name) && !entry.name.hasPrefix("x-") {
-            guard event.columns.contains(entry.name) else {
+            guard event.columns.contains(entry.name) || isAliasNames(entry.name, of: event) else {
                 let isOfOthers =
                     own[entry.name] == nil && EventName.allCases.contains { $0.columns.contains(entry.name) }
                 if isOfOthers { continue }
@@ -63,6 +63,11 @@ enum RuleTestInput {
             context.report(key.problem(.badTest, "forget must be an entry of its own: {at: 1m, forget: oven}"))
         }
         return nil
+    }
+
+    /// Whether it is `sparkplug_metrics`, which an input may have in place of a birth before it.
+    static func isAliasNames(_ column: String, of event: EventName) -> Bool {
+        column == Column.sparkplugMetrics.name && (event == .messagePublish || event == .bridgeMessage)
     }
 
     private static func isWord(_ column: String, of event: EventName) -> Bool {

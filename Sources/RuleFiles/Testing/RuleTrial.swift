@@ -74,6 +74,7 @@ struct RuleTrial {
             case .string(let topic)? = input.columns.first(where: { $0.name == "topic" })?.value,
             case .string(let payload)? = input.columns.first(where: { $0.name == "payload" })?.value,
             let definitions = births.definitions(topic: topic, payload: payload),
+            !input.columns.contains(where: { $0.name == Column.sparkplugMetrics.name }),
             topic.withUnsafeBytes(definition.compiled.options.resources.payloads.declaration)?.format == .sparkplug
         else { return [] }
         return [(Column.sparkplugMetrics.name, definitions)]

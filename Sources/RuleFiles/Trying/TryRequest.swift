@@ -119,13 +119,19 @@ package struct TryRequest: Sendable {
             throw Mistake(description: "--set takes column=value, not \"\(setting)\"")
         }
         let column = String(setting[..<equals])
+        let value = Array(setting[setting.index(after: equals)...].utf8)
+        if RuleTestInput.isAliasNames(column, of: event) {
+            guard let names = json(value), case .array = names else {
+                throw Mistake(description: "--set: \(column) must be an array")
+            }
+            return (column, names)
+        }
         guard event.columns.contains(column) else {
             let hint = didYouMean(column, event.columns).map { "; did you mean \"\($0)\"?" }
             throw Mistake(
                 description: "--set: \(event.rawValue) has no column \"\(column)\""
                     + (hint ?? "; it has \(event.columns.joined(separator: ", "))"))
         }
-        let value = Array(setting[setting.index(after: equals)...].utf8)
         if column == "payload" { return (column, .string(value)) }
         let kind = EventDeclaration.of(event).columns.first { $0.name == column }?.kind ?? .text
         let decoded = json(value)

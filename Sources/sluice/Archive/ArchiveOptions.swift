@@ -100,9 +100,12 @@ struct ArchiveSource: ParsableArguments {
                 return try body(NodeSearch(try target.client()).page)
             }
             try body { query in
-                try query.answer(now: WallClock.microseconds / 1000, resources: resources) {
+                var page = try query.answer(now: WallClock.microseconds / 1000, resources: resources) {
                     try $0.run(in: store, resources: resources)
                 }
+                let hints = rules?.hints(for: page.warnings) ?? []
+                page.warnings += hints
+                return page
             }
         }
     }
@@ -110,9 +113,12 @@ struct ArchiveSource: ParsableArguments {
     func stats(_ request: ArchiveStatsRequest, rules: ArchiveRules) throws -> ArchiveStats {
         let resources = try rules.resources(hasFolder: dir != nil)
         guard let store = try folder() else { return try target.client().run(ArchiveStatsOperations.stats, request) }
-        return try request.run(now: WallClock.microseconds / 1000, resources: resources) { count, _ in
+        var stats = try request.run(now: WallClock.microseconds / 1000, resources: resources) { count, _ in
             try count.run(in: store, resources: resources)
         }
+        let hints = rules.hints(for: stats.warnings)
+        stats.warnings += hints
+        return stats
     }
 
     func files(_ request: ArchiveFiles.Request) throws -> ArchiveFiles.List {

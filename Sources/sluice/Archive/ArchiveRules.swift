@@ -9,6 +9,12 @@ struct ArchiveRules: ParsableArguments {
     @Option(help: "With --dir: a rule file or folder that declares the topics' formats; may be repeated.")
     var rules: [String] = []
 
+    /// What to add to the warnings of a folder's search.
+    func hints(for warnings: [String]) -> [String] {
+        guard rules.isEmpty, warnings.contains(where: { $0.hasSuffix("with decode_json") }) else { return [] }
+        return ["Next: if the payloads have a binary format, give the rule file that declares it with --rules"]
+    }
+
     func resources(hasFolder: Bool) throws -> RuleResources {
         guard !rules.isEmpty else { return RuleResources() }
         guard hasFolder else {

@@ -200,3 +200,22 @@ def test_the_playground(sluice, rules):
     refused = preview(VOLTS, topic="meter/grid", payload='{"v": 400}')
     assert (refused["reason"], refused["rows"], refused["published"]) == ("refused", [], [])
     assert api.post("rule_test", {"sql": VOLTS, "context": {"topic": "meter/1", "payload": '{"v": 230}'}}) == {"v": 230}
+
+
+def test_the_playground_takes_the_names_of_an_archived_message(sluice, tmp_path):
+    declaration = 'version: 1\npayloads: {plant: {topics: "spBv1.0/#", format: sparkplug}}\n'
+    api = serve(sluice, rules={"payloads.yaml": declaration}).api
+    sql = 'FOREACH payload.metrics AS m DO m.name AS name FROM "spBv1.0/#"'
+    context = {
+        "topic": "spBv1.0/g/DDATA/e/d",
+        "payload_base64": base64.b64encode(bytes.fromhex("120410015002")).decode(),
+        "sparkplug_metrics": [{"alias": 1, "datatype": 3, "name": "Flow"}],
+    }
+    definition = {"sql": sql, "actions": [{"function": "republish", "args": {"topic": "out", "payload": "${name}"}}]}
+    shown = api.post("preview", {"kind": "rule", "name": "draft", "definition": definition, "context": context})
+    assert shown["rows"] == ['{"name":"Flow"}']
+    folder = tmp_path / "aliases"
+    folder.mkdir()
+    (folder / "payloads.yaml").write_text(declaration)
+    (folder / "draft.yaml").write_text(shown["yaml"])
+    assert "1 passed, 0 failed" in run_sluice("rules", "test", str(folder)).stdout

@@ -44,7 +44,8 @@ def test_a_query_reads_decoded_fields_and_counts_what_it_cannot_decode(node):
     node.ctl("archive", "rotate")
     folder, rules = archive.folder(node), str(node.rules_folder)
     assert [archive.payload(row) for row in archive.query(folder, *low, "--rules", rules)] == payloads[:2]
-    assert "4 failed in the SQL" in archive.command(folder, "archive", "query", *low).stderr
+    undeclared = archive.command(folder, "archive", "query", *low).stderr
+    assert "4 failed in the SQL" in undeclared and "with --rules" in undeclared
     assert archive.command(node, "archive", "query", "--rules", rules, check=False).returncode == 2
 
 

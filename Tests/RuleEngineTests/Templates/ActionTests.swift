@@ -61,15 +61,15 @@ import Testing
         #expect(failure { try message(arguments, row: row) { _ in } }?.name == "bad_argument")
     }
 
-    @Test(arguments: ["a/+", "#", "", "a\u{0}b"])
-    func `a rendered topic that is no topic name raises [MQTT-3.3.2-2]`(topic: String) throws {
+    @Test(arguments: [("a/+", "wildcard"), ("#", "wildcard"), ("", "empty"), ("a\u{0}b", "NUL")])
+    func `a rendered topic that is no topic name raises [MQTT-3.3.2-2]`(topic: String, cause: String) throws {
         let bench = Workbench()
         let row = try bench.arena.object([Member(key: try bench.bytes("t"), value: .string(try bench.bytes(topic)))])
         let action = RepublishAction(RepublishArguments(topic: "${t}"), ruleID: "r")
         let context = TemplateContext(arena: bench.arena)
-        #expect(
-            failure { _ = try action.message(row: row, event: RepublishEvent(), context: context) }?.name
-                == "bad_argument")
+        let error = failure { _ = try action.message(row: row, event: RepublishEvent(), context: context) }
+        #expect(error?.name == "bad_argument")
+        #expect(error?.explanation.contains(cause) == true)
     }
 
     @Test func `properties that are out of range or have no value are left out`() throws {
