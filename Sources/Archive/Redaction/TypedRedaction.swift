@@ -61,7 +61,11 @@ struct TypedRedaction {
 
     /// Whether the row's own columns are those of a redacted Sparkplug metric, as with `DO item.name AS name`.
     func isRedactedMetric(_ row: Value) throws(EvaluationError) -> Bool {
-        arena.keepsBytes ? try SparkplugRedaction.isRedacted(row, paths, scratch, arena) : false
+        guard arena.keepsBytes else { return false }
+        // An unknown alias may stand for any name.
+        let isUnnamed = row.members.contains { $0.key.equals("name") && $0.value.isUndefined }
+        if isUnnamed, arena.declaredCodec is SparkplugCodec { return true }
+        return try SparkplugRedaction.isRedacted(row, paths, scratch, arena)
     }
 
     // MARK: Formats

@@ -52,9 +52,10 @@ package final class CompiledRule: @unchecked Sendable {
         self.topics = topics
         self.program = program
         declarations = options.resources.payloads.declarations(reaching: topics)
-        brokenFilters = options.resources.payloads.brokenFilters(reaching: topics)
+        let broken = options.resources.payloads.brokenFilters(reaching: topics)
+        brokenFilters = broken
         let isTyped = declarations.contains { $0.codec != nil }
-        mayBeTyped = isTyped || !brokenFilters.isEmpty
+        mayBeTyped = isTyped || !broken.isEmpty
         payloadReferences = compiler.payloadReferences
         payloadPaths = PayloadPaths(compiler.payloadReferences)
         paths = payloadPaths.names

@@ -70,8 +70,9 @@ package final class PayloadDeclaration: Sendable {
         let mountpoint = filter.split(separator: "/", omittingEmptySubsequences: false).prefix {
             $0 != "spBv1.0" && $0 != "#"
         }
-        let states = (mountpoint + ["spBv1.0/STATE/+"]).joined(separator: "/")
-        return !FilterRelation.overlap(filter, states) && !FilterRelation.overlap(filter, "STATE/+")
+        // A `+` may stand for `spBv1.0`, so the mountpoint may end at any level.
+        let states = (0...mountpoint.count).map { (mountpoint.prefix($0) + ["spBv1.0/STATE/+"]).joined(separator: "/") }
+        return !(states + ["STATE/+"]).contains { FilterRelation.overlap(filter, $0) }
     }
 
     /// For messages: the protobuf message type, or the format.

@@ -183,8 +183,8 @@ def test_a_viewer_does_not_see_why_a_payload_is_invalid(node):
 
 def test_decoded_sparkplug_metrics_are_redacted_in_a_rules_columns(node):
     publish(node, "spBv1.0/own/NBIRTH/edge", metric("Password", 1, SECRET) + metric("Model", 2, "x1"))
-    publish(node, "spBv1.0/own/NDATA/edge", metric(None, 1, SECRET) + metric(None, 2, "x2"))
-    items, named, metrics = details(node, "items", 4), details(node, "named", 4), details(node, "metrics", 2)
+    publish(node, "spBv1.0/own/NDATA/edge", metric(None, 1, SECRET) + metric(None, 2, "x2") + metric(None, 77, SECRET))
+    items, named, metrics = details(node, "items", 5), details(node, "named", 5), details(node, "metrics", 2)
     assert SECRET not in json.dumps([items, named, metrics])
     assert [each["item"]["value"] for each in items if "item" in each] == ["x1", "x2"]
     assert [each["value"] for each in named if "value" in each] == ["x1", "x2"]

@@ -79,6 +79,9 @@ extension Arena {
     @inline(__always)
     package var keepsBytes: Bool { typedPayload.count >= 0 || typedPayload.keepsBytes || typedPayload.hasOpaque }
 
+    /// The codec of the declared payload; nil while there is none.
+    package var declaredCodec: (any PayloadCodec)? { typedPayload.count >= 0 ? typedPayload.codec : nil }
+
     /// Appends a value of an evaluation as JSON.
     @inline(__always)
     package func appendJSON(_ value: Value, to output: OutputBuffer, undefinedAs: JSON.UndefinedEncoding = .text)
