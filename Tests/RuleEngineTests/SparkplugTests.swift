@@ -153,7 +153,7 @@ import Testing
 
     @Test(arguments: [
         ("spBv1.0/+/DDATA/#", false), ("spBv1.0/+/+/+", false), ("spBv1.0/g/#", false), ("spBv1.0/+/+", true),
-        ("spBv1.0/+/#", true), ("site/spBv1.0/STATE/+", true), ("STATE/+", true), ("site/+/+/+", true),
+        ("spBv1.0/+/#", true), ("site/spBv1.0/STATE/+", true), ("STATE/+", true),
     ])
     func `only a filter that matches STATE messages has their fields`(filter: String, isValid: Bool) {
         var resources = RuleResources()

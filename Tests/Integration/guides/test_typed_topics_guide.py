@@ -64,8 +64,9 @@ def test_the_files_run_in_a_broker(sluice, client, faulty_receiver):
 
     device.publish_all("office/command", [b'{"max_speed": 50}'], 1)
     device.publish_all("meter/1", [cbor2.dumps({"watts": 230.5})], 1)
-    int32 = field(4, 3)
-    device.publish_all("spBv1.0/plant/DBIRTH/edge/pump", [field(2, field(1, b"Flow") + field(2, 1) + int32 + field(10, 0))], 1)
+    # Its name, alias, datatype and value.
+    born = field(1, b"Flow") + field(2, 1) + field(4, 3) + field(10, 0)
+    device.publish_all("spBv1.0/plant/DBIRTH/edge/pump", [field(2, born)], 1)
     device.publish_all("spBv1.0/plant/DDATA/edge/pump", [field(2, field(2, 1) + field(10, 12))], 1)
     wait_for(lambda: len(receiver.accepted) == 5, what="five requests")
     bodies = {}

@@ -408,3 +408,13 @@ def test_an_inline_test_follows_its_births(tmp_path, name, code):
     (tmp_path / "plant.yaml").write_text(rule_file(rules={"metrics": rule})["plant.yaml"])
     result = run_sluice("rules", "test", tmp_path / "plant.yaml", check=False)
     assert result.returncode == code, result.stdout + result.stderr
+
+
+def test_a_state_message_is_json_under_a_filter_of_wildcards(sluice, client):
+    rule = {"sql": 'SELECT payload.online AS online FROM "site/+/+/+"', "actions": republish("states")}
+    payloads = {"plant": {"topics": "site/#", "format": "sparkplug"}}
+    broker = sluice(rules={"site.yaml": to_yaml({"version": 1, "payloads": payloads, "rules": {"states": rule}})})
+    watcher = client(broker)
+    watcher.subscribe("states", qos=1)
+    watcher.publish("site/spBv1.0/STATE/host", b'{"online": true}')
+    assert json.loads(watcher.message().payload) == {"online": True}
