@@ -377,7 +377,9 @@ def test_a_replay_neither_changes_nor_uses_the_live_births(sluice, client):
     ended(broker, begin(broker, {"topic": "site/#"}, to_rule="forward"))
     assert edge.rows() == [(None, 7)] and edge.name() == "live"
 
-    assert broker.ask("dlq replay")["replayed"] == 2
+    assert broker.ask("dlq replay")["replayed"] == 3
+    # The truncated birth is no valid payload for the republish.
+    assert {letter["cause"] for letter in broker.ask("dlq show")} == {"encode_payload"}
     assert edge.rows() == [(None, 7)] and edge.name() == "live"
 
     job = ended(broker, begin(broker, {"topic": "site/DBIRTH"}, to_topic="spBv1.0/plant/DBIRTH/edge/pump"))
