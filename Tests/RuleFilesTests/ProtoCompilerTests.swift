@@ -32,8 +32,7 @@ import Testing
 
     @Test func `well-known types are built in, and the file's own messages come first`() throws {
         let text = """
-            package p; import "google/protobuf/timestamp.proto"; // import "no.proto";
-            import public "a" ".proto";
+            package p; import "google/protobuf/timestamp.proto"; import public "a" ".proto"; // import "no.proto";
             message M { google.protobuf.Timestamp at = 1; map<string, A> all = 2; message Inner {} }
             """
         #expect(ProtoCompiler.imports(of: Array(text.utf8)) == ["a.proto"])
