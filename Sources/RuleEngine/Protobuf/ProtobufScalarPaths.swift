@@ -48,7 +48,7 @@ struct ProtobufScalarPaths: BitwiseCopyable {
 
     /// Reads one part of a message. A later part overwrites what it sends again, which is how parts merge.
     /// - Parameter slots: those of the paths are undefined before the first part.
-    /// - Returns: false if it has given up; the slots are unspecified then.
+    /// - Returns: false if the payload needs the full decoder; the slots are unspecified then.
     func read(_ part: Bytes, into slots: UnsafeMutablePointer<JSONSlot>, in arena: Arena) -> Bool {
         for entry in entries where entry.field.pointee.hasDefault && slots[entry.slot].isUndefined {
             slots[entry.slot] = JSONSlot(entry.field.pointee.defaultValue)
