@@ -57,6 +57,8 @@ let package = Package(
         .systemLibrary(
             name: "CSSL", path: "Sources/System/CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CPostgreSQL", path: "Sources/System/CPostgreSQL", providers: [.apt(["libpq-dev"])]),
+        .systemLibrary(name: "CMariaDB", path: "Sources/System/CMariaDB", providers: [.apt(["libmariadb-dev"])]),
+        .systemLibrary(name: "CHiredis", path: "Sources/System/CHiredis", providers: [.apt(["libhiredis-dev"])]),
         .systemLibrary(name: "CKafka", path: "Sources/System/CKafka", providers: [.apt(["librdkafka-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
         .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
@@ -149,6 +151,8 @@ let package = Package(
             swiftSettings: settings),
         .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
         .target(name: "PostgreSQL", dependencies: ["ConfigSchema", "Buffers", "CPostgreSQL"], swiftSettings: settings),
+        .target(name: "MySQL", dependencies: ["ConfigSchema", "Buffers", "CMariaDB"], swiftSettings: settings),
+        .target(name: "Redis", dependencies: ["ConfigSchema", "TLS", "Buffers", "CHiredis"], swiftSettings: settings),
         .target(name: "EMQXSyntax", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
         .target(
             name: "RuleEngine",
@@ -172,14 +176,14 @@ let package = Package(
             dependencies: [
                 "Dispatcher", "RowQueue", "RuleEngine", "ConfigSchema", "Buffers", "HTTPClient", "Cryptography",
                 "CLinux", "CZlib", "Archive", "CZstd", "PostgreSQL", "CKafka", "MQTTClient", "MQTTCodec", "Topics",
-                "TLS", deque, log,
+                "MySQL", "Redis", "TLS", deque, log,
             ],
             swiftSettings: settings),
         .target(
             name: "Access",
             dependencies: [
                 "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "JSONTree", "CCrypt", "CPCRE2", log,
-                "CUnistring", "PostgreSQL", "RuleEngine", "EMQXSyntax",
+                "CUnistring", "PostgreSQL", "MySQL", "Redis", "RuleEngine", "EMQXSyntax",
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
