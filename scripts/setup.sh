@@ -35,7 +35,7 @@ fi
 missing=()
 for name in "${packages[@]}"; do
     status=$(dpkg-query -W -f='${db:Status-Abbrev}' "$name" 2>/dev/null || true)
-    [[ $status == ii* ]] || missing+=("$name")
+    [[ $status == [ih]i* ]] || missing+=("$name")
 done
 [[ ${#missing[@]} -eq 0 ]] && exit 0
 
@@ -49,17 +49,29 @@ if [[ $(id -u) -ne 0 ]]; then
 fi
 echo "setup: installing ${missing[*]}"
 # By env: sudo hands no variables on. A question of a package would be asked where nobody sees it.
-install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y --no-install-recommends -o DPkg::Lock::Timeout=120)
+# Without --no-remove, apt would replace an installed MySQL with MariaDB.
+install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=120)
 # The package lists of a machine may be missing or stale, so a failure is tried once more with fresh ones.
 "${install[@]}" "${missing[@]}" >/dev/null 2>&1 || {
     "${as_root[@]}" timeout 300 apt-get update
     "${install[@]}" "${missing[@]}"
 }
 
-# Debian starts what it installs as services. Here Mosquitto and NATS are wanted as peers in the benchmarks and nginx and PgBouncer by
-# their tests, which start them themselves. Of Prometheus, only promtool is used.
-for service in mosquitto nats-server nginx-light pgbouncer prometheus; do
-    [[ " ${missing[*]} " == *" $service "* ]] && command -v systemctl >/dev/null && [[ -d /run/systemd/system ]] || continue
-    "${as_root[@]}" systemctl disable --now "${service%-light}" >/dev/null 2>&1 || true
-    echo "setup: $service is installed for tests and benchmarks; its system service is switched off"
+# Debian starts the servers that it installs as system services, some of them on all interfaces and without a login. Tests and
+# benchmarks start their own, and use only promtool of Prometheus. A server that was installed before stays as it is.
+command -v systemctl >/dev/null || exit 0
+stop() {  # SERVICE: also succeeds where systemd is installed but not running, as in a container
+    [[ $(systemctl is-system-running 2>/dev/null) == offline ]] || "${as_root[@]}" systemctl stop "$1"
+}
+for name in "${missing[@]}"; do
+    case $name in
+    influxdb | mosquitto | nats-server | pgbouncer | prometheus | redis-server | victoria-metrics) service=$name ;;
+    mariadb-server | nginx-light) service=${name%-*} ;;
+    *) continue ;;
+    esac
+    if "${as_root[@]}" systemctl disable "$service" &>/dev/null && stop "$service"; then
+        echo "setup: $name is installed for tests and benchmarks; its system service is switched off"
+    else
+        echo "setup: cannot switch off the system service of $name. As root: systemctl disable --now $service" >&2
+    fi
 done
