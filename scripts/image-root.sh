@@ -20,7 +20,7 @@ ln -s usr/lib "$root/lib"
 ln -s usr/lib64 "$root/lib64"
 scripts/install.sh "$binary" "$root/usr"
 
-# ldd does not list what the binary loads at run time: libjq, and OpenSSL's provider of older hash functions.
+# ldd does not list what the binary loads at run time: libjq, OpenSSL's provider of older hash functions, and libmariadb's plugins.
 legacy=$(pkg-config --variable=modulesdir libcrypto)/legacy.so
 jq=$(ldconfig -p | awk '$1 == "libjq.so.1" && !found++ { print $NF }')
 [[ -n $jq ]] || fail "libjq is missing; run: scripts/setup.sh image-root"
@@ -33,6 +33,12 @@ for library in "${libraries[@]}" "$jq" "$legacy"; do
     # dpkg knows a library under /lib or under /usr/lib.
     patterns+=("*${library#/usr}")
 done
+
+# Logins such as MySQL's caching_sha2_password are plugins. The MySQL client looks for them in this folder beside a carried libmariadb.
+mariadb=$(awk '$1 == "libmariadb.so.3" { print $3 }' <<<"$linked")
+plugins=$(dirname "$mariadb")/libmariadb3/plugin
+[[ -f $plugins/caching_sha2_password.so ]] || fail "libmariadb's plugins are missing; run: apt-get install --reinstall libmariadb3"
+install -D -m 644 -t "$root$(dirname "$mariadb")/mariadb-plugins" "$plugins"/*.so
 
 # Not /etc/ssl/certs, which may hold private authorities of this machine.
 awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"

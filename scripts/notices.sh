@@ -42,5 +42,9 @@ License, version 3, with a linking exception. It also contains Swift packages, a
 Their licences and notices are in licenses/:
 
 $(find "$folder/licenses" -mindepth 1 -maxdepth 1 -printf '    %f\n' | sort)
+
+It is linked dynamically with libraries of the system, among them MariaDB Connector/C (libmariadb), which is covered by the
+GNU Lesser General Public License, version 2.1 or later, and can be replaced with any compatible build. The licence of each
+is in /usr/share/doc/PACKAGE/copyright.
 TEXT
 chmod 644 "$folder/NOTICE"

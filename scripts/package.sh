@@ -43,7 +43,7 @@ Depends: $depends, ca-certificates, procps, tzdata
 Recommends: libjq1
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Description: clustered MQTT broker with an SQL rule engine
- Rules in YAML files choose messages and hand them to webhooks, files and other topics.
+ Rules in YAML files choose messages and hand them to webhooks, databases, files and other topics.
 TEXT
 # Started by who installs it, and once more after an update.
 cat >"$root/DEBIAN/postinst" <<'TEXT'

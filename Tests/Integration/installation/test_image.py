@@ -1,5 +1,6 @@
 """The container image, unpacked and run without a container engine: as its user, with a read-only root."""
 
+import contextlib
 import json
 import os
 import re
@@ -13,6 +14,8 @@ import pytest
 
 from support.broker import ROOT, RUNNING, binary, free_port
 from support.mqtt import Client
+from support.mysql import MySQL
+from support.servers import rule_file
 from support.waiting import wait_for
 
 pytestmark = [
@@ -159,6 +162,29 @@ def test_a_message_reaches_the_webhook_and_the_archive(container, flask_receiver
     finally:
         node.terminate()
         assert node.wait(timeout=60) == 0, log.read_text()
+
+
+def test_the_image_has_the_licences_of_the_database_clients(image):
+    documents = image[0] / "usr/share/doc"
+    assert "LGPL" in (documents / "libmariadb3/copyright").read_text()
+    assert "BSD" in next(documents.glob("libhiredis*/copyright")).read_text()
+
+
+@pytest.mark.skipif("MYSQL_PREFIX" not in os.environ, reason="MYSQL_PREFIX names no installation of MySQL")
+def test_the_image_logs_in_to_mysql_with_a_plugin(container):
+    """MySQL's default login, caching_sha2_password, is not part of libmariadb itself."""
+    with contextlib.closing(MySQL()) as server:
+        server.start().sql("CREATE TABLE flow (payload text)")
+        action = server.keys | {"sql": "INSERT INTO flow VALUES (${payload})"}
+        (container.rules / "out.yaml").write_text(rule_file("mysql", action)["out.yaml"])
+        container.variables |= server.environment
+        with subprocess.Popen(container.command("sluice", "start")) as node:
+            try:
+                wait_for(lambda: container.exec("sluice", "ctl", "status", "--ready").returncode == 0, what="the node")
+                container.output("sluice", "ctl", "publish", "in/a", "from the image")
+                wait_for(lambda: server.sql("SELECT payload FROM flow") == "from the image", what="the row")
+            finally:
+                node.terminate()
 
 
 @pytest.mark.parametrize(

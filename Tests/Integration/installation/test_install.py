@@ -19,6 +19,10 @@ def test_the_binary_needs_neither_icu_nor_more_of_foundation_than_its_essentials
     assert found == ["libFoundationEssentials.so"]
 
 
+def test_libmariadb_is_linked_dynamically_as_its_licence_asks():
+    assert "libmariadb.so.3 => /" in subprocess.check_output(["ldd", support.binary()], text=True, timeout=60)
+
+
 def test_the_installed_binary_forwards_a_message(sluice, client, faulty_receiver, monkeypatch):
     prefix = support.short_folder()
     try:
@@ -44,6 +48,7 @@ def test_the_notices_cover_the_linked_code(tmp_path):
     assert (licenses / "swift-nio/Sources/CNIOLLHTTP/LICENSE").exists()
     assert "linking exception" in (licenses / "libraft/copyright").read_text()
     assert "LESSER GENERAL PUBLIC LICENSE" in (licenses / "libraft/LGPL-3").read_text()
+    assert "MariaDB Connector/C" in (tmp_path / "NOTICE").read_text()
     # Resolved as a dependency of Hummingbird, but not linked: Sluice has one TLS library.
     assert not (licenses / "swift-nio-ssl").exists()
 

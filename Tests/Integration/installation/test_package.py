@@ -59,6 +59,14 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
 
 
 @pytest.mark.soak
+def test_it_depends_on_the_client_libraries_and_on_no_server(installed):
+    [package] = installed.parent.glob("*.deb")
+    depends = subprocess.check_output(["dpkg-deb", "--field", package, "Depends"], text=True, timeout=60)
+    assert all(name in depends for name in ("libpq5", "librdkafka1", "libmariadb3", "libhiredis")), depends
+    assert "-server" not in depends and "influxdb" not in depends
+
+
+@pytest.mark.soak
 def test_its_configuration_names_the_folder_of_the_service(installed):
     text = (installed / "etc/sluice/sluice.yaml").read_text()
     assert "\n  data_dir: /var/lib/sluice\n" in text
