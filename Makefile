@@ -440,8 +440,9 @@ debian-13: ## run `make run` and `make test` on HEAD in a new Debian 13 root (ne
 .PHONY: soak
 soak: test-build $(VENV)/ready ## the long runs: full-size tests, new seeds, an upgrade, fault rounds, fuzzing, a debug build, sanitizers, Debian 13 (hours)
 	@scripts/setup.sh install image-root image
-	@scripts/fetch-minio.sh
-	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
+	@scripts/fetch-server.sh minio
+	@scripts/fetch-server.sh mysql
+	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
 	@scripts/setup.sh browser
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
 	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 4999)) $(KNOWN_FAILURES) --new-seeds

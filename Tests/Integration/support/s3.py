@@ -174,7 +174,7 @@ class SmallS3:
 
 
 class MinIO:
-    """What `scripts/fetch-minio.sh` has installed."""
+    """What `scripts/fetch-server.sh minio` has installed."""
 
     def __init__(self, folder: Path):
         self.folder, self.port, self.process = folder, free_port(), None
