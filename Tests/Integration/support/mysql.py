@@ -15,7 +15,7 @@ GRANT ALL ON *.* TO sluice@'127.0.0.1' WITH GRANT OPTION;
 
 
 class MariaDB(ServerProcess):
-    """The user `sluice` logs in with `PASSWORD` to the database `mqtt`. With `certificates`, the server also offers TLS."""
+    """The user `sluice` logs in with `PASSWORD` to the database `mqtt`. `certificates` add TLS."""
 
     def __init__(self, certificates=None, *options):
         super().__init__()

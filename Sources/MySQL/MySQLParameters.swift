@@ -1,0 +1,70 @@
+package import Buffers
+import CMariaDB
+
+/// Typed values for the `?` of statements. They are copies, in one buffer.
+package struct MySQLParameters: Sendable {
+    package enum Value {
+        case null
+        case integer(Int64)
+        case float(Double)
+        /// UTF-8.
+        case text(Bytes)
+        case binary(Bytes)
+    }
+
+    private var bytes: [UInt8] = []
+    private var entries: [(type: UInt32, start: Int, count: Int)] = []
+
+    package init(capacity: Int = 0, bytes: Int = 0) {
+        entries.reserveCapacity(capacity)
+        self.bytes.reserveCapacity(bytes)
+    }
+
+    package var count: Int { entries.count }
+
+    package mutating func append(_ value: Value) {
+        switch value {
+        case .null: append(Bytes(start: nil, count: 0), as: MYSQL_TYPE_NULL)
+        case .integer(let number): withUnsafeBytes(of: number) { appendAligned($0, as: MYSQL_TYPE_LONGLONG) }
+        case .float(let number): withUnsafeBytes(of: number) { appendAligned($0, as: MYSQL_TYPE_DOUBLE) }
+        case .text(let text): append(text, as: MYSQL_TYPE_STRING)
+        case .binary(let data): append(data, as: MYSQL_TYPE_BLOB)
+        }
+    }
+
+    /// An upper bound of what these values add to a packet: each has a type, a length and a null bit.
+    package func packetBytes(of range: Range<Int>) -> Int {
+        var sum = 0
+        for index in range { sum += entries[index].count + 12 }
+        return sum
+    }
+
+    /// - Parameter binds: room for the range. They point into this value until `body` returns.
+    func bind(_ range: Range<Int>, to binds: UnsafeMutablePointer<MYSQL_BIND>, during body: () -> Void) {
+        let lengthOffset = MemoryLayout<MYSQL_BIND>.offset(of: \.buffer_length) ?? 0
+        bytes.withUnsafeBytes { bytes in
+            var bind = binds
+            for entry in entries[range] {
+                bind.pointee.buffer_type = enum_field_types(entry.type)
+                // To the library, a value without an address is NULL.
+                bind.pointee.buffer = UnsafeMutableRawPointer(mutating: bytes.baseAddress?.advanced(by: entry.start))
+                bind.pointee.buffer_length = UInt(entry.count)
+                bind.pointee.length = (UnsafeMutableRawPointer(bind) + lengthOffset).assumingMemoryBound(to: UInt.self)
+                bind += 1
+            }
+            body()
+        }
+    }
+
+    private mutating func appendAligned(_ number: Bytes, as type: enum_field_types) {
+        bytes.append(contentsOf: repeatElement(0, count: -bytes.count & 7))
+        append(number, as: type)
+    }
+
+    private mutating func append(_ value: Bytes, as type: enum_field_types) {
+        // An empty text needs an address too.
+        if bytes.isEmpty { bytes.append(contentsOf: repeatElement(0, count: 8)) }
+        entries.append((type.rawValue, bytes.count, value.count))
+        bytes.append(contentsOf: value)
+    }
+}

@@ -1,0 +1,121 @@
+import CMariaDB
+import Glibc
+
+/// A connection that is logged in, with its settings and its prepared statements. Every call blocks until ``deadline`` at most,
+/// except for the look-up of the host's name. Dropping it never blocks. Confined to one thread at a time.
+///
+/// After an error that the server has sent, other than of the kind `connection`, it can be used again.
+package final class MySQLSession {
+    /// Is given the socket about every 50 ms of waiting. If it returns false, the call ends as at its deadline.
+    package typealias WaitHandler = (Int32) -> Bool
+
+    /// The server's own limit, `max_prepared_stmt_count`, is shared by all its clients.
+    private static let maxStatements = 16
+
+    /// MariaDB and MySQL limit a statement by different variables, and a proxy may hide which of them it stands for.
+    private static let variableNames = [
+        "max_statement_time", "max_execution_time", "lock_wait_timeout", "innodb_lock_wait_timeout", "wait_timeout",
+        "max_allowed_packet", "sql_mode",
+    ]
+
+    /// Those of ``variableNames`` that the server has, as they were at the login.
+    package private(set) var variables: [String: String] = [:]
+    private let handle: MySQLHandle
+    /// The one that was used last is last.
+    private var statements: [(sql: String, statement: MySQLStatement)] = []
+
+    /// - Parameter deadline: monotonic milliseconds.
+    package init(_ server: MySQLServer, autocommit: Bool, deadline: Int64, keepsWaiting: WaitHandler? = nil)
+        throws(MySQLError)
+    {
+        handle = try MySQLHandle(deadline: deadline, keepsWaiting: keepsWaiting)
+        try MySQLLogin.connect(handle, to: server)
+        // The server's `init_connect` may have changed both.
+        try run("SET NAMES utf8mb4, autocommit = \(autocommit ? 1 : 0)")
+        let names = Self.variableNames.map { "'\($0)'" }.joined(separator: ", ")
+        for row in try run("SHOW SESSION VARIABLES WHERE Variable_name IN (\(names))") where row.count == 2 {
+            variables[row[0]] = row[1]
+        }
+    }
+
+    package var deadline: Int64 {
+        get { handle.deadline }
+        set { handle.deadline = newValue }
+    }
+
+    /// Between statements, the server sends only the end of the connection.
+    package var isClosedByServer: Bool {
+        var socket = pollfd(fd: handle.descriptor, events: Int16(POLLIN), revents: 0)
+        return socket.fd < 0 || poll(&socket, 1, 0) > 0
+    }
+
+    /// A limit of the session, unless the user's own is lower.
+    package func limit(_ variable: String, atMost limit: Double) -> Double {
+        variables[variable].flatMap(Double.init).flatMap { $0 > 0 ? min($0, limit) : nil } ?? limit
+    }
+
+    /// Lowers those of these variables that the server has. MySQL's limit for a statement applies only to a SELECT.
+    /// - Parameters:
+    ///   - seconds: by the names of variables that take whole seconds.
+    ///   - others: further assignments.
+    package func setLimits(statement milliseconds: Int64, seconds: KeyValuePairs<String, Int64>, others: [String] = [])
+        throws(MySQLError)
+    {
+        let milliseconds = Double(min(max(1, milliseconds), Int64(Int32.max)))
+        var limits = seconds.map { ($0.key, "\(Int64(limit($0.key, atMost: Double(max(1, $0.value)))))") }
+        limits.append(("max_statement_time", "\(limit("max_statement_time", atMost: milliseconds / 1000))"))
+        limits.append(("max_execution_time", "\(Int64(limit("max_execution_time", atMost: milliseconds)))"))
+        let assignments = limits.filter { variables[$0.0] != nil }.map { "\($0) = \($1)" } + others
+        if !assignments.isEmpty { try run("SET SESSION " + assignments.joined(separator: ", ")) }
+    }
+
+    /// Runs a statement that contains nothing of a client's, and whose result is small.
+    /// - Returns: its rows. NULL is empty.
+    @discardableResult
+    package func run(_ sql: String) throws(MySQLError) -> [[String]] {
+        let pointer = handle.pointer
+        var failed: Int32 = 0
+        sql.withCString {
+            handle.complete(mysql_real_query_start(&failed, pointer, $0, UInt(sql.utf8.count))) {
+                mysql_real_query_cont(&failed, pointer, $0)
+            }
+        }
+        guard failed == 0 else { throw handle.error }
+        guard case let count = Int(mysql_field_count(pointer)), count > 0 else { return [] }
+        var result: UnsafeMutablePointer<MYSQL_RES>?
+        handle.complete(mysql_store_result_start(&result, pointer)) { mysql_store_result_cont(&result, pointer, $0) }
+        guard let result else { throw handle.error }
+        defer { mysql_free_result(result) }
+        var rows: [[String]] = []
+        while let row = mysql_fetch_row(result) {
+            rows.append((0..<count).map { row[$0].map { String(cString: $0) } ?? "" })
+        }
+        return rows
+    }
+
+    /// The number of warnings of the last ``run(_:)``.
+    package var warningCount: Int { Int(mysql_warning_count(handle.pointer)) }
+
+    /// Those of the last statement. The server keeps only the first `max_error_count`.
+    package func warnings() throws(MySQLError) -> [(isNote: Bool, error: MySQLError)] {
+        try run("SHOW WARNINGS").filter { $0.count == 3 }.map {
+            ($0[0] == "Note", MySQLError(code: Int($0[1]) ?? 0, state: "", message: $0[2]))
+        }
+    }
+
+    /// - Parameter anew: has the server check the statement even if it is prepared already.
+    package func prepare(_ sql: String, anew: Bool = false) throws(MySQLError) -> MySQLStatement {
+        if let index = statements.lastIndex(where: { $0.sql.utf8.count == sql.utf8.count && $0.sql == sql }) {
+            let known = statements.remove(at: index)
+            guard anew || known.statement.isStale else {
+                statements.append(known)
+                return known.statement
+            }
+            known.statement.close()
+        }
+        if statements.count == Self.maxStatements { statements.removeFirst().statement.close() }
+        let statement = try MySQLStatement(sql, handle)
+        statements.append((sql, statement))
+        return statement
+    }
+}
