@@ -1,0 +1,74 @@
+package import ConfigSchema
+
+/// The connection keys of an authenticator or an authorization source, and the `parameters` of a connector. [EMQX redis]
+package enum RedisFields {
+    static let type = Field(
+        "redis_type", kindType, doc: "`sentinel` if that key is set, else `single`. Redis Cluster is not supported.")
+    package static let server = Field(
+        "server", FieldType<String>.scalar("a host or host:port") { text, _ in hosts(text)?.count == 1 ? text : nil },
+        doc: "For a single server: the host, and the port unless it is 6379.")
+    package static let servers = Field(
+        "servers", hostsType, doc: "For Sentinel: each sentinel's host:port, in a list or separated by commas.")
+    package static let sentinel = Field("sentinel", .nonEmptyString, doc: "For Sentinel: the name of the primary.")
+    package static let database = Field("database", .int(0...Int(Int32.max)), default: 0, doc: "The database's number.")
+    package static let username = Field("username", .string, doc: "The ACL user to log in as.")
+    package static let password = Field("password", .secret, doc: "The user's or the server's password.")
+    /// EMQX has these two after version 5.8.
+    static let sentinelUsername = Field("sentinel_username", .string, doc: "The sentinels' own ACL user.")
+    package static let sentinelPassword = Field(
+        "sentinel_password", .secret, doc: "The sentinels' own password, if it is not `password`.")
+
+    package static let all: [any ConfigField] = [
+        type, server, servers, sentinel, database, username, password, sentinelUsername, sentinelPassword,
+        IgnoredField("auto_reconnect", because: "connections are always reopened"),
+    ]
+
+    /// The keys of one kind of deployment must be complete, and those of the other absent.
+    @Sendable package static func check(_ values: ConfigValues, _ context: inout ReadContext) {
+        let kind = values[type] ?? (values.isSet(sentinel) ? "sentinel" : "single")
+        let needed: [any ConfigField] = kind == "single" ? [server] : [servers, sentinel]
+        let foreign: [any ConfigField] =
+            kind == "single" ? [servers, sentinel, sentinelUsername, sentinelPassword] : [server]
+        if let field = foreign.first(where: { values.node($0)?.text != "" && values.isSet($0) }) {
+            let hint = "one server has \"server\"; Sentinel has redis_type: sentinel, \"servers\" and \"sentinel\""
+            return context.report(
+                values.problem(
+                    .conflict, "\"\(field.name)\" does not go with redis_type: \(kind)", hint: hint, at: field))
+        }
+        for field in needed where !values.isSet(field) {
+            context.report(
+                values.problem(
+                    .missingKey, "\(context.pathText) needs the key \"\(field.name)\"",
+                    hint:
+                        "it takes \(field.name == sentinel.name ? "the primary's name in sentinel.conf" : field.expectation)",
+                    at: field))
+        }
+    }
+
+    /// As in EMQX, the default port is 6379 for sentinels too.
+    static func hosts(_ text: String) -> [ServerAddress]? {
+        let parts = text.split(separator: #/\s*,\s*/#, omittingEmptySubsequences: false)
+        let hosts = parts.compactMap { ServerAddress(String($0), defaultPort: 6379) }
+        return hosts.count == parts.count ? hosts : nil
+    }
+
+    /// Hosts in a list or separated by commas. The value has the second form.
+    private static var hostsType: FieldType<String> {
+        let line = FieldType<String>.scalar("host:port, or several") { text, _ in hosts(text) == nil ? nil : text }
+        let lines = FieldType<[String]>.list(line).limited("at least one host") { !$0.isEmpty }
+        return FieldType(line.expectation) { node, context in lines.read(node, &context)?.joined(separator: ",") }
+            .shaped(lines.shape)
+    }
+
+    private static var kindType: FieldType<String> {
+        let choice = FieldType<String>.choice("single", "sentinel")
+        return FieldType(choice.expectation) { node, context in
+            guard node.text?.lowercased() == "cluster" else { return choice.read(node, &context) }
+            context.report(
+                node.problem(
+                    .notSupported, "Redis Cluster is not supported",
+                    hint: "use one server (redis_type: single), or a primary with replicas (redis_type: sentinel)"))
+            return nil
+        }.shaped(choice.shape)
+    }
+}
