@@ -105,8 +105,7 @@ package enum RuleFileSchema {
         guard let type = SinkRegistry.type(named: type) else {
             preconditionFailure("Short forms name registered types.")
         }
-        return described(type.actionFields) + [inlineName] + (InlineAction.parameterFields(of: type)?.fields ?? [])
-            + (type.connectorFields?.fields ?? [])
+        return described(type.actionFields) + [inlineName] + InlineAction.furtherFields(of: type)
     }
 
     private static let inlineName = key(
