@@ -20,6 +20,8 @@ package struct AttemptCapture: Sendable {
 
     private var bytes: [UInt8] = []
     private let origin: (storage: RowStorage, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding)
+    /// See ``NanosecondRenderer``.
+    private let nanosecond: UInt32
     private let eventMilliseconds: Int64
     private var row: Range<Int>?
     /// See ``PayloadMarks``.
@@ -35,6 +37,7 @@ package struct AttemptCapture: Sendable {
     package init(_ request: Request?, firstRow: RowFrame) {
         let origin = RowOrigin(firstRow)
         self.origin = (origin.storage, origin.undefinedAs, origin.payloadEncoding)
+        nanosecond = origin.nanosecond ?? 0
         eventMilliseconds = firstRow.eventMilliseconds
         let request = request.flatMap { $0.target.count + $0.headers.count <= Self.maxLength ? $0 : nil }
         let keepsRow = origin.storage != .none && origin.row.count <= Self.maxLength
@@ -104,7 +107,8 @@ package struct AttemptCapture: Sendable {
                 }
                 // Decoding and encoding could change the text of a number.
                 let body = origin.storage == .body && format.storage == .body ? bytes : nil
-                try RowEncoder(format).append(value, use, event, id: id, body: body, in: arena, to: output)
+                try RowEncoder(format).append(
+                    value, use, event, id: id, body: body, nanosecond: nanosecond, in: arena, to: output)
                 return nil
             } catch { return error }
         }

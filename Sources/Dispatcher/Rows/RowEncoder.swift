@@ -16,6 +16,8 @@ final class RowEncoder {
 
     let format: RowFormat
     private let renderer: any RowRenderer
+    private let nanosecondRenderer: (any NanosecondRenderer)?
+    private var nanoseconds = NanosecondCounter()
     private let storage: RowStorage
     private let order: DeliveryOrder
     private let showsAttempt: Bool
@@ -27,17 +29,20 @@ final class RowEncoder {
     init(_ format: RowFormat) {
         self.format = format
         renderer = format.renderer
+        nanosecondRenderer = renderer as? any NanosecondRenderer
         storage = format.storage
         order = format.order
         showsAttempt = renderer.attempt == AttemptNumber.mark
     }
 
     /// Appends a new row's frame; nothing if it throws.
-    /// - Parameter body: replaces the rendered one.
+    /// - Parameters:
+    ///   - body: replaces the rendered one.
+    ///   - nanosecond: of a row that was sent before; see ``NanosecondRenderer``.
     @inline(__always)
     func append(
-        _ row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, body: Bytes? = nil, in arena: Arena,
-        to output: OutputBuffer
+        _ row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, body: Bytes? = nil, nanosecond: UInt32? = nil,
+        in arena: Arena, to output: OutputBuffer
     )
         throws(EvaluationError)
     {
@@ -45,7 +50,9 @@ final class RowEncoder {
             targetLength: 0, headersLength: 0, bodyLength: 0, orderKey: 0, eventMilliseconds: event.timestamp, id: id,
             use: use.index)
         if event.isExactlyOnce, storage != .none { header.flags = .isExactlyOnce }
-        try render(row, use, RowOrigin(event), header, body: body, in: arena, to: output)
+        var origin = RowOrigin(event)
+        if nanosecondRenderer != nil { origin.nanosecond = nanosecond ?? nanoseconds.next(of: event, id: id) }
+        try render(row, use, origin, header, body: body, in: arena, to: output)
     }
 
     /// Appends a frame that holds the row, and in place of a request the reason why it cannot be rendered.
@@ -62,7 +69,8 @@ final class RowEncoder {
         output.reserve(RowHeader.size)
         output.advance(RowHeader.size)
         output.append(reason)
-        let origin = RowOrigin(event)
+        var origin = RowOrigin(event)
+        if nanosecondRenderer != nil { origin.nanosecond = nanoseconds.next(of: event, id: id) }
         // Its sender renders it again, and may succeed.
         if let templates, let key = try? orderKey(of: row, origin, templates) { header.orderKey = key }
         // A row that is too large or nested too deeply for a copy leaves a dead letter without it.
@@ -184,7 +192,14 @@ final class RowEncoder {
         output.advance(RowHeader.size)
         do throws(EvaluationError) {
             let templates = templateContext(use, header, arena)
-            let parts = try renderer.render(row: row, use: use, into: output, context: templates)
+            let parts: RenderedParts
+            if let nanosecondRenderer {
+                // A row has none if another type of action has queued it.
+                let nanosecond = origin.nanosecond ?? NanosecondCounter.start(header.id)
+                parts = try nanosecondRenderer.render(row: row, at: Int(nanosecond), into: output, context: templates)
+            } else {
+                parts = try renderer.render(row: row, use: use, into: output, context: templates)
+            }
             let bodyStart = mark + RowHeader.size + parts.target + parts.headers
             if let body {
                 output.truncate(to: bodyStart)

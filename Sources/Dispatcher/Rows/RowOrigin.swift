@@ -28,7 +28,8 @@ package enum RowStorage: UInt8, Sendable {
 ///
 ///     message id (16) · row length (4) · row storage (1) · undefined as null (1) · payload encoding (1) ·
 ///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8) ·
-///     [1 · length (4, little-endian) · reply request] · [2 · length (4, little-endian) · payload marks]
+///     [1 · length (4, little-endian) · reply request] · [3 · nanosecond (4, little-endian)] ·
+///     [2 · length (4, little-endian) · payload marks]
 ///
 /// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets.
 struct RowOrigin {
@@ -43,6 +44,8 @@ struct RowOrigin {
     var keys: (client: UInt64, topic: UInt64)?
     /// See ``RowEvent/replyRequest``.
     private(set) var replyRequest = Bytes(start: nil, count: 0)
+    /// See ``NanosecondRenderer``; nil for the rows of other renderers.
+    var nanosecond: UInt32?
     /// Stored apart, at the frame's end, and also without an origin.
     var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
@@ -89,6 +92,10 @@ struct RowOrigin {
             replyRequest = rest.counted()
             part = rest.isAtEnd ? 0 : rest.byte()
         }
+        if part == 3 {
+            nanosecond = rest.integer(UInt32.self) % NanosecondCounter.limit
+            part = rest.isAtEnd ? 0 : rest.byte()
+        }
         if part == 2 { payloadMarks = rest.counted() }
     }
 
@@ -119,6 +126,10 @@ struct RowOrigin {
         if !replyRequest.isEmpty {
             output.append(UInt8(1))
             output.append(counted: replyRequest)
+        }
+        if let nanosecond {
+            output.append(UInt8(3))
+            withUnsafeBytes(of: nanosecond.littleEndian) { output.append($0) }
         }
         guard arena.keepsBytes, storage == .copy, let row else { return }
         output.append(UInt8(2))
