@@ -1,5 +1,6 @@
 package import Buffers
 import CCurl
+import Glibc
 
 /// Microseconds from the start of a request. A phase that did not occur, as on a reused connection, is 0.
 package struct HTTPTimings: Sendable, Equatable {
@@ -38,6 +39,15 @@ package struct HTTPResponse {
         var version = 0
         sluice_curl_get_long(easy, CURLINFO_HTTP_VERSION, &version)
         return version >= CURL_HTTP_VERSION_2_0
+    }
+
+    /// The system's words for why no connection was made, such as `Connection refused`; nil after any other failure.
+    package var connectError: String? {
+        // The handle keeps the number of an earlier request.
+        guard failure?.reason == String(cString: curl_easy_strerror(CURLE_COULDNT_CONNECT)) else { return nil }
+        var code = 0
+        sluice_curl_get_long(easy, CURLINFO_OS_ERRNO, &code)
+        return code == 0 ? nil : String(cString: strerror(Int32(truncatingIfNeeded: code)))
     }
 
     /// `Retry-After`, given in seconds, also with a fraction, or as a date. Nil unless it is in the future.

@@ -165,6 +165,11 @@ final class ServerAttempt {
         for (row, remark) in result.remarks { batch.note(remark, of: row) }
         plan.noteConfirmed(rows.count)
         end(rows)
+        repeatWitnesses(after: rows)
+    }
+
+    /// The server has stored something of these rows, so the witnesses that have overtaken them are sent again.
+    private func repeatWitnesses(after rows: [Int]) {
         guard !early.isEmpty else { return }
         let streams = Set(rows.map(stream(of:)))
         early = early.filter { !streams.contains(stream(of: $0)) }
@@ -195,6 +200,7 @@ final class ServerAttempt {
         refused.rows += refusals.map(\.row)
         refused.reason = refused.reason ?? refusals.first?.error.verdict.reason
         end(refusals.map(\.row))
+        repeatWitnesses(after: refusals.filter(\.error.isPartial).map(\.row))
     }
 
     /// The rest of their streams must not overtake them.

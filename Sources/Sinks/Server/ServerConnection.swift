@@ -32,7 +32,7 @@ struct ConnectionStatus: Sendable {
     var sentBytes = 0
     /// What may explain a timeout.
     var lastProblem: String?
-    /// It is connecting, and applies the connect timeout itself, to each of several addresses.
+    /// It applies the timeout itself: while it connects, to each of several addresses, or to all of an HTTP request.
     var timesOwnConnect = false
 }
 
@@ -60,6 +60,8 @@ struct ServerError: Error, Sendable {
     var culprit = Culprit.row
     /// The action has one target, and the server refuses it.
     var refusesOnlyTarget = false
+    /// The server may have stored a part of the refused row, over that of a later one.
+    var isPartial = false
 
     var isRefusal: Bool { if case .permanent = verdict { true } else { false } }
 

@@ -5,7 +5,7 @@ import Logging
 import RowQueue
 
 extension SinkDefinition {
-    /// An action with ``ServerFields``.
+    /// An action with ``ServerFields`` and a thread of its own.
     /// - Parameters:
     ///   - origin: the server's URL.
     ///   - limitsRateOfRows: see ``WorkerSettings/limitsRateOfRows``.
@@ -14,6 +14,22 @@ extension SinkDefinition {
         origin: String, connectTimeout: Duration, limitsRateOfRows: Bool = false,
         connect:
             @escaping @Sendable (SocketPoller, ServerSink.Timeouts, Logger) throws(SinkFailure) -> any ServerConnection
+    ) {
+        self.init(
+            action, environment, type: type, renderer: renderer, origin: origin, connectTimeout: connectTimeout,
+            limitsRateOfRows: limitsRateOfRows, thread: nil,
+            usesTLS: action.requiredConnector[ConnectorFields.tls][ConnectorFields.TLS.enable]
+        ) { context, timeouts throws(SinkFailure) in
+            guard let poller = context.poller as? SocketPoller else { throw SinkFailure("it has no thread of its own") }
+            return try connect(poller, timeouts, context.logger)
+        }
+    }
+
+    /// An action with ``ServerFields`` on any thread.
+    init(
+        _ action: SinkConfiguration, _ environment: SinkEnvironment, type: String, renderer: some RecordRenderer,
+        origin: String, connectTimeout: Duration, limitsRateOfRows: Bool = false, thread: SharedThread?, usesTLS: Bool,
+        connect: @escaping @Sendable (SinkContext, ServerSink.Timeouts) throws(SinkFailure) -> any ServerConnection
     ) {
         var worker = WorkerSettings()
         worker.batch.maxMessages = 1000
@@ -30,15 +46,14 @@ extension SinkDefinition {
             connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
             answer: limits[DeliveryFields.Timeout.total])
         self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
-            guard let poller = context.poller as? SocketPoller else { throw SinkFailure("it has no thread of its own") }
-            return ServerSink(
-                try connect(poller, timeouts, context.logger), AttemptRecorder(renderer, context.log), timeouts,
-                context.settings)
+            ServerSink(
+                try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings)
         }
+        self.thread = thread
         responseClasses = AttemptRecorder.responseClasses
         self.origin = origin
         let tls = ClientTLS(action.requiredConnector[ConnectorFields.tls])
-        guard action.requiredConnector[ConnectorFields.tls][ConnectorFields.TLS.enable] else { return }
+        guard usesTLS else { return }
         clientCertificateFile = tls.certificateFile
         check = { () throws(SinkFailure) in
             do throws(HTTPSetupError) { try tls.checkFiles() } catch { throw SinkFailure(error.reason) }

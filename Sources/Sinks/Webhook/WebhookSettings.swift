@@ -174,6 +174,13 @@ package struct WebhookSettings: Sendable {
 
 extension HTTPLoop: Poller {}
 
+extension SinkDefinition.SharedThread {
+    /// Its poller is an ``HTTPLoop``.
+    static let http = Self("sink-webhooks") { () throws(SinkFailure) in
+        do throws(HTTPSetupError) { return try HTTPLoop() } catch { throw SinkFailure(error.reason) }
+    }
+}
+
 extension SinkDefinition {
     /// A webhook. [EMQX rule-sql: http action]
     /// - Throws: what is wrong with the settings.
@@ -194,9 +201,7 @@ extension SinkDefinition {
         var definition = SinkDefinition(name: name, type: "http", worker: worker, renderer: renderer) {
             [batches = worker.batch] context throws(SinkFailure) in try WebhookSink(renderer, batches, context)
         }
-        definition.thread = SharedThread("sink-webhooks") { () throws(SinkFailure) in
-            do throws(HTTPSetupError) { return try HTTPLoop() } catch { throw SinkFailure(error.reason) }
-        }
+        definition.thread = .http
         definition.check = { () throws(SinkFailure) in try renderer.settings.check() }
         definition.reply = settings.reply
         definition.responseClasses = ResponseJudge.classes
