@@ -9,6 +9,7 @@ from support.broker import free_port
 from support.cluster import alarms, cores, name, rule_ids
 from support.killing import Publisher
 from support.servers import (
+    InfluxDBTarget,
     KafkaTarget,
     MosquittoTarget,
     PostgresTarget,
@@ -18,7 +19,7 @@ from support.servers import (
 )
 from support.waiting import wait_for
 
-TARGETS = [PostgresTarget, KafkaTarget, MosquittoTarget]
+TARGETS = [PostgresTarget, InfluxDBTarget, KafkaTarget, MosquittoTarget]
 
 
 @pytest.fixture(params=TARGETS)
@@ -65,7 +66,7 @@ def test_no_row_is_lost_when_the_server_and_then_the_sending_core_are_killed(clu
             publisher.end()
     expected = {publisher.client_id: list(range(publisher.next)) for publisher in publishers}
     target.wait_for(expected)
-    if target.type == "pgsql":
+    if target.type in ("pgsql", "influxdb"):
         assert len(target.rows()) == sum(map(len, expected.values()))
 
 
@@ -108,11 +109,13 @@ def test_the_api_probes_creates_and_tests_an_action(sluice, target):
     node = serve(sluice)
     api, keys = node.api, dict(target.action)
     connector = {"type": target.type, "name": "c"}
-    for key in ("server", "bootstrap_hosts", "database", "username", "password"):
+    for key in ("server", "bootstrap_hosts", "database", "username", "password", "parameters"):
         if key in keys:
             connector[key] = keys.pop(key)
     if "password" in connector:
         connector["password"] = target.environment["DATABASE_PASSWORD"]
+    if "parameters" in connector:
+        connector["parameters"] = connector["parameters"] | {"password": target.environment["DATABASE_PASSWORD"]}
     address = "server" if "server" in connector else "bootstrap_hosts"
     moved = connector | {address: f"127.0.0.1:{free_port()}"}
     api.post("connectors_probe", connector, status=204)

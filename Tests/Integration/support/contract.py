@@ -8,6 +8,7 @@ import json
 from support import archive
 from support.broker import merge, to_yaml
 from support.http_receiver import FaultyReceiver
+from support.influxdb import InfluxDB as InfluxDBServer
 from support.kafka_mock import TOPIC_FORBIDDEN
 from support.kafka_scripted import INVALID_RECORD, ScriptedKafka
 from support.mosquitto import Mosquitto
@@ -106,6 +107,29 @@ class PostgreSQL(Subject):
 
     def repair(self):
         self.server.sql("ALTER TABLE flow ALTER site SET DEFAULT 1")
+
+
+class InfluxDB(Subject):
+    type, error, poison = "influxdb", '"site"', '{"site": "text"}'
+    lacks = {"targets": "a request has one database"}  # noqa: RUF012
+
+    def __init__(self, closing):
+        super().__init__(closing)
+        self.server = InfluxDBServer().start()
+        self.close, self.environment = self.server.close, self.server.environment
+        self.action = self.server.keys | {"write_syntax": 'flow payload="${payload}",site=${payload.site:-1}'}
+        self.repair()
+
+    def rows(self):
+        return [point["fields"]["payload"] for point in self.server.points("flow") if "payload" in point["fields"]]
+
+    def refuse_all(self):
+        self.server.query("DROP MEASUREMENT flow")
+        self.server.write('flow site="text"')
+
+    def repair(self):
+        self.server.query("DROP MEASUREMENT flow")
+        self.server.write("flow site=1")
 
 
 class Kafka(Subject):
@@ -231,4 +255,4 @@ class Archive(File):
         return [row["payload"] for row in archive.published(archive.finished_rows(self.broker))]
 
 
-SUBJECTS = [Webhook, PostgreSQL, Kafka, MQTT, File, DiskLog, Archive]
+SUBJECTS = [Webhook, PostgreSQL, InfluxDB, Kafka, MQTT, File, DiskLog, Archive]

@@ -5,7 +5,7 @@ import http.client
 import json
 from urllib.parse import urlencode
 
-from support.broker import free_port, to_yaml
+from support.broker import free_port
 from support.processes import PASSWORD, ServerProcess, program
 
 
@@ -28,19 +28,8 @@ class HTTPServer(ServerProcess):
 
     @property
     def keys(self):
-        """Of a connector."""
+        """Of a connector, or of an inline action."""
         return {"server": f"127.0.0.1:{self.port}", "parameters": self.parameters}
-
-    def rules(self, write_syntax, sql='SELECT * FROM "in/#"', precision="ms", connector=None, **keys):
-        """The rule `out` with the action `influxdb:out`."""
-        action = {"connector": "out", "parameters": {"write_syntax": write_syntax, "precision": precision}, **keys}
-        file = {
-            "version": 1,
-            "connectors": {"influxdb": {"out": self.keys | (connector or {})}},
-            "actions": {"influxdb": {"out": action}},
-            "rules": {"out": {"sql": sql, "actions": ["influxdb:out"]}},
-        }
-        return {"out.yaml": to_yaml(file) + "\n"}
 
 
 class InfluxDB(HTTPServer):

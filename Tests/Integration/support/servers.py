@@ -5,6 +5,7 @@ import json
 import signal
 
 from support.broker import Sluice, merge, to_yaml
+from support.influxdb import InfluxDB
 from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
@@ -109,6 +110,25 @@ class PostgresTarget(Target):
 
     def hung(self):
         return self.server.locked("flow")
+
+
+class InfluxDBTarget(Target):
+    type = "influxdb"
+
+    def __init__(self):
+        self.server = InfluxDB().start()
+        line = 'flow,client=${clientid} payload="${payload}",id="${meta.delivery_id}"'
+        self.action = self.server.keys | {"write_syntax": line}
+        self.environment = self.server.environment
+
+    def rows(self):
+        return [(p["tags"]["client"], p["fields"]["payload"], p["fields"]["id"]) for p in self.server.points("flow")]
+
+    def kill(self):
+        self.server.kill()
+
+    def hung(self):
+        return self.server.stopped()
 
 
 class KafkaTarget(Target):

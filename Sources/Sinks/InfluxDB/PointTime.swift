@@ -1,0 +1,106 @@
+import Buffers
+import RuleEngine
+
+enum TimePrecision: String, CaseIterable, Sendable {
+    case ns, us, ms, s
+
+    var nanoseconds: Int {
+        switch self {
+        case .ns: 1
+        case .us: 1000
+        case .ms: 1_000_000
+        case .s: 1_000_000_000
+        }
+    }
+}
+
+/// The time of a point. Every line has one, so that a late or repeated write does not change it.
+struct PointTime: Sendable {
+    private enum Source {
+        /// The rule's output `timestamp` as in EMQX, or else the message's time.
+        case implicit
+        case constant(Int)
+        case placeholder(LinePlaceholder, unit: TimePrecision)
+    }
+
+    /// They are in milliseconds, whatever `precision` says. EMQX knows that only of the first.
+    private static let millisecondColumns = ["${timestamp}", "${publish_received_at}"]
+
+    private let source: Source
+    private let precision: TimePrecision
+
+    init(_ text: WriteSyntax.Text?, _ precision: TimePrecision) throws(WriteSyntax.Mistake) {
+        self.precision = precision
+        guard let text else {
+            source = .implicit
+            return
+        }
+        if text.pieces.count == 1, let placeholder = text.pieces[0].placeholder {
+            source = .placeholder(
+                placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .ms : precision)
+        } else if text.pieces.count == 1, let time = text.pieces[0].literal.flatMap({ Int($0) }) {
+            do { source = .constant(try Self.nanoseconds(time, precision)) } catch {
+                throw WriteSyntax.Mistake(error, at: text.span)
+            }
+        } else {
+            throw WriteSyntax.Mistake(
+                "a timestamp is one integer or one placeholder",
+                hint:
+                    "separate fields with commas, and put a string with a space in quotes; ${timestamp} suits any precision",
+                at: text.span)
+        }
+    }
+
+    /// Since 1970.
+    /// - Parameter nanosecond: see ``NanosecondRenderer``.
+    func nanoseconds(_ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError) -> Int {
+        let context = reader.context
+        switch source {
+        case .constant(let time): return time
+        case .implicit:
+            let value = reader.column("timestamp")
+            if value.isUndefined || value.kind == .null { break }
+            if value.kind == .integer, value.integer == context.eventMilliseconds { break }
+            do { return try nanoseconds(value, .ms, context.arena) } catch {
+                throw context.failure(error, in: "the rule's output \"timestamp\"")
+            }
+        case .placeholder(let placeholder, let unit):
+            do throws(EvaluationError) {
+                guard let value = try reader.value(of: placeholder, isTyped: true) else { break }
+                return try nanoseconds(value, unit, context.arena)
+            } catch { throw context.failure(error, in: "\(placeholder.name) in write_syntax") }
+        }
+        return cut(try Self.nanoseconds(Int(context.eventMilliseconds), .ms, plus: nanosecond), of: .ms)
+    }
+
+    private func nanoseconds(_ value: Value, _ unit: TimePrecision, _ arena: Arena) throws(EvaluationError) -> Int {
+        guard let number = try FieldValue.number(value, in: arena) else {
+            throw LineProtocol.failure("the timestamp is not a number; convert it in the rule")
+        }
+        if number.kind == .integer { return cut(try Self.nanoseconds(number.integer, unit), of: unit) }
+        guard number.kind == .float, let whole = Int(exactly: number.float.rounded(.down)) else {
+            throw Self.outOfRange(unit)
+        }
+        // A float of the time since 1970 holds no more than microseconds.
+        let microseconds = ((number.float - Double(whole)) * Double(unit.nanoseconds / 1000)).rounded()
+        return cut(try Self.nanoseconds(whole, unit, plus: 1000 * Int(microseconds)), of: unit)
+    }
+
+    /// Milliseconds become whole seconds with the precision `s`, as in EMQX.
+    private func cut(_ time: Int, of unit: TimePrecision) -> Int {
+        precision == .s && unit == .ms ? time - time % precision.nanoseconds : time
+    }
+
+    private static func nanoseconds(_ time: Int, _ unit: TimePrecision, plus fraction: Int = 0) throws(EvaluationError)
+        -> Int
+    {
+        // InfluxDB's range ends just before Int64's. The margin leaves room for the fraction.
+        guard time.magnitude < (Int.max - 2_000_000_000) / unit.nanoseconds else { throw outOfRange(unit) }
+        return time * unit.nanoseconds + fraction
+    }
+
+    private static func outOfRange(_ unit: TimePrecision) -> EvaluationError {
+        LineProtocol.failure(
+            "read in \(unit.rawValue), the timestamp is not within the years 1677 to 2262; check precision")
+    }
+}
