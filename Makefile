@@ -234,7 +234,7 @@ bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads k
 .PHONY: load-tools
 load-tools:
 	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
-	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop pq_loop
+	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop pq_loop mysql_loop redis_loop
 
 .PHONY: bench-jobs
 bench-jobs: build $(VENV)/ready load-tools ## measure sessions and webhooks on one node and three cores, beside NATS (BENCH_ARGS=session-paced)
@@ -264,9 +264,9 @@ bench-state: build $(VENV)/ready load-tools ## measure a tumbling average of 100
 	$(PYTHON) Benchmarks/state.py
 
 .PHONY: bench-servers
-bench-servers: build $(VENV)/ready load-tools ## measure the PostgreSQL, Kafka and MQTT actions, each beside its reference
+bench-servers: build $(VENV)/ready load-tools ## measure the actions for databases, Kafka and MQTT, each beside its reference (ROWS="mysql redis influxdb")
 	@scripts/setup.sh test
-	$(PYTHON) Benchmarks/servers.py
+	$(PYTHON) Benchmarks/servers.py $(ROWS)
 
 # One seed, or the first and the last.
 SEEDS ?= $(TEST_SEEDS)

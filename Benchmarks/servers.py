@@ -1,11 +1,13 @@
-"""Measures the PostgreSQL, Kafka and MQTT actions of one node, each beside its reference.
+"""Measures the actions for databases, Kafka and MQTT of one node, each beside its reference.
 
 make bench-servers
+make bench-servers ROWS="mysql redis"
 """
 
 import contextlib
 import statistics
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -13,14 +15,19 @@ from typing import Any
 from webhooks import TOOLS, cpu_seconds, publish, receiver
 
 from support.broker import Sluice
+from support.influxdb import InfluxDB
 from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client
+from support.mysql import MariaDB
 from support.postgres import PASSWORD, Postgres
+from support.redis_server import Redis
 from support.servers import rule_file
 from support.waiting import wait_for
 
 ROWS, RUNS = 300_000, 3
+# The actions' default `batch.max_messages`.
+BATCH = 1000
 SQL = 'SELECT clientid, topic, payload FROM "w/#"'
 
 
@@ -36,6 +43,30 @@ def wait_for_rows(node: Sluice) -> None:
     wait_for(lambda: node.sink("out")["success"] >= ROWS, 300, "all rows")
 
 
+def check_stored(count: int | str) -> None:
+    if int(count) != ROWS:
+        sys.exit(f"servers.py: the server has {count} rows, not {ROWS}")
+
+
+def bare_loop(name: str, *arguments: object) -> float:
+    return float(subprocess.check_output([str(TOOLS / name), *map(str, arguments)], timeout=300))
+
+
+def rows_per_second(form: str, action: dict[str, Any]) -> float:
+    """From a backlog, so that no publisher competes for the processors."""
+    with broker(form, action) as node:
+        node.ask("sinks pause", "out")
+        publish(node, "w/%i", ROWS)
+        began = time.monotonic()
+        node.ask("sinks resume", "out")
+        # A run may take under a second, for which `wait_for` polls too seldom.
+        while node.sink("out")["success"] < ROWS:
+            if time.monotonic() - began > 300:
+                sys.exit(f"servers.py: the {form} action has not sent its rows in 300 s: {node.sink('out')}")
+            time.sleep(0.02)
+        return ROWS / (time.monotonic() - began)
+
+
 def cpu_per_row(form: str, action: dict[str, Any]) -> float:
     """Microseconds of the whole node, from 200 clients that publish 200 bytes with QoS 1."""
     with broker(form, action) as node:
@@ -46,21 +77,50 @@ def cpu_per_row(form: str, action: dict[str, Any]) -> float:
 
 
 def postgres() -> tuple[float, float]:
-    """Rows per second from a backlog, so that no publisher competes for the processors."""
     with contextlib.closing(Postgres()) as server:
         server.options = [option for option in server.options if not option.startswith(("fsync", "shared_buffers"))]
         server.start().sql("CREATE TABLE flow (id text PRIMARY KEY, client text, payload text)")
         url = f"postgres://sluice:{PASSWORD}@127.0.0.1:{server.port}/postgres"
-        bare = float(subprocess.check_output([str(TOOLS / "pq_loop"), url, str(ROWS)], timeout=300))
+        bare = bare_loop("pq_loop", url, ROWS)
         server.sql("TRUNCATE flow; CHECKPOINT")
         sql = "INSERT INTO flow VALUES (${meta.delivery_id}, ${clientid}, ${payload}) ON CONFLICT DO NOTHING"
-        with broker("pgsql", server.keys | {"sql": sql}) as node:
-            node.ask("sinks pause", "out")
-            publish(node, "w/%i", ROWS)
-            began = time.monotonic()
-            node.ask("sinks resume", "out")
-            wait_for_rows(node)
-            return ROWS / (time.monotonic() - began), bare
+        return rows_per_second("pgsql", server.keys | {"sql": sql}), bare
+
+
+def mysql() -> tuple[float, float]:
+    """The table has no key, since InnoDB's speed would depend on the order of the ids."""
+    sizes = ["--innodb-buffer-pool-size=128M", "--innodb-log-file-size=96M"]
+    with contextlib.closing(MariaDB(None, *sizes)) as server:
+        server.start().sql("CREATE TABLE flow (id varchar(64), client varchar(64), payload text)")
+        bare = bare_loop("mysql_loop", server.port, PASSWORD, ROWS, BATCH)
+        check_stored(server.sql("SELECT count(*) FROM flow; TRUNCATE flow"))
+        sql = "INSERT INTO flow VALUES (${meta.delivery_id}, ${clientid}, ${payload})"
+        own = rows_per_second("mysql", server.keys | {"sql": sql})
+        check_stored(server.sql("SELECT count(*) FROM flow"))
+        return own, bare
+
+
+def redis() -> tuple[float, float]:
+    """A rewrite of the append-only file would start at different points of the two runs."""
+    with contextlib.closing(Redis(None, "auto-aof-rewrite-percentage 0")) as server, server.start().client() as client:
+        bare = bare_loop("redis_loop", server.port, PASSWORD, ROWS, BATCH)
+        check_stored(client.hlen("flow"))
+        client.delete("flow")
+        command = ["HSET", "flow", "${meta.delivery_id}", "${payload}"]
+        own = rows_per_second("redis", server.keys | {"command_template": command})
+        check_stored(client.hlen("flow"))
+        return own, bare
+
+
+def influxdb() -> tuple[float, float]:
+    """Both send the same three columns in batches of the same size."""
+    batch = {"batch": {"max_messages": BATCH}}
+    with contextlib.closing(InfluxDB()) as server:
+        line = {"write_syntax": 'flow,client=${clientid} topic="${topic}",payload="${payload}"'}
+        own = cpu_per_row("influxdb", server.start().keys | line | batch)
+        check_stored(server.count("flow", "payload"))
+    with receiver() as url:
+        return own, cpu_per_row("webhook", {"url": url} | batch)
 
 
 def kafka() -> tuple[float, float]:
@@ -92,11 +152,22 @@ def report(measure: Callable[[], tuple[float, float]], form: str) -> None:
     print(form.format(own, reference) + f"; ratio {own / reference:.2f}", flush=True)
 
 
-def main() -> None:
-    report(postgres, "PostgreSQL: {:,.0f} rows/s; bare pipelined libpq: {:,.0f}")
-    report(kafka, "Kafka: {:.1f} µs of CPU per row; batched webhook: {:.1f}")
-    report(mqtt, "MQTT bridge: {:.1f} µs of CPU per message; Mosquitto's bridge: {:.1f}")
+MEASURES = {
+    "pgsql": (postgres, "PostgreSQL: {:,.0f} rows/s; bare pipelined libpq: {:,.0f}"),
+    "mysql": (mysql, "MySQL: {:,.0f} rows/s; bare multi-row INSERT with libmariadb: {:,.0f}"),
+    "redis": (redis, "Redis: {:,.0f} rows/s; bare pipelined hiredis: {:,.0f}"),
+    "influxdb": (influxdb, "InfluxDB: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
+    "kafka": (kafka, "Kafka: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
+    "mqtt": (mqtt, "MQTT bridge: {:.1f} µs of CPU per message; Mosquitto's bridge: {:.1f}"),
+}
+
+
+def main(names: list[str]) -> None:
+    if unknown := set(names) - set(MEASURES):
+        sys.exit(f"servers.py: unknown row {', '.join(sorted(unknown))}; choose from {', '.join(MEASURES)}")
+    for name in names or MEASURES:
+        report(*MEASURES[name])
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1:])
