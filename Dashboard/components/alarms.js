@@ -11,7 +11,7 @@ import { nodeMessage } from "./states.js";
  * @param {string} subject
  */
 function subjectOf(kind, subject) {
-  const ofRows = ["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed"];
+  const ofRows = ["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed", "redis_replication"];
   if (["action", "publishers_held", "destination_failing", ...ofRows].includes(kind)) return sinkLink(subject);
   if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
   if (kind === "payloads_invalid") return payloadCheckLink(subject);

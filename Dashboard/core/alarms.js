@@ -25,6 +25,7 @@ function kinds() {
     ["node_unfit", "warning", t("A node has a fault")],
     ["rows_lost", "warning", t("Rows were not delivered")],
     ["rows_unaffected", "warning", t("Many rows have no effect")],
+    ["redis_replication", "warning", t("Redis does not replicate rows")],
     ["session_dropping", "warning", t("A session is dropping messages")],
     ["sessions_dropping", "warning", t("Many sessions are dropping messages")],
     ["certificate_expiring", "warning", t("A certificate expires soon")],

@@ -617,6 +617,7 @@ export default {
   Received: "接收",
   "Receives the topic": "会收到的主题",
   Redacted: "已脱敏",
+  "Redis does not replicate rows": "Redis 未复制记录",
   Refused: "被拒绝",
   "Refuses every client": "拒绝所有客户端",
   "Rejected inputs": "被拒绝的输入",

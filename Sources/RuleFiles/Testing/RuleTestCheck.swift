@@ -143,7 +143,7 @@ struct RuleTestCheck {
                 actual = try seen.payloads.value(of: bytes, in: effect, for: entry, of: wanted, path: "\(what).\(name)")
             } catch { return found.append(error.problem) }
         }
-        if name == "parameters" { actual = Self.typed(parameters: actual, like: entry.value) }
+        if Self.textLists.contains(name) { actual = Self.typed(parameters: actual, like: entry.value) }
         let matcher = ValueMatcher(allowsMore: ["headers", "json", "user_properties"].contains(name))
         if let difference = matcher.difference(entry.value, actual, "\(what).\(name)") {
             fail(difference.node, difference.text)
@@ -151,6 +151,8 @@ struct RuleTestCheck {
     }
 
     static let jsonMembers = ["body", "payload", "json", "value"]
+    /// The members for ``typed(parameters:like:)``.
+    static let textLists = ["parameters", "command"]
 
     /// A statement's parameters are text. One compares as JSON where the test wants anything but a text.
     static func typed(parameters: StoredValue, like wanted: YAMLNode) -> StoredValue {

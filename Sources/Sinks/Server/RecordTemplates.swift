@@ -23,10 +23,13 @@ struct RecordTemplates: Sendable {
 
     var mask: SecretMask { lazyMask.value { SecretMask(secrets.longValues + [password?.revealed ?? ""]) } }
 
-    /// - Parameter isOptional: whether the key has a fallback for a missing value, whatever the policy.
-    mutating func compile(_ text: String, isOptional: Bool = false) throws(SinkFailure) -> Template {
-        // As in EMQX, a missing value is empty here.
-        let missing = isOptional || policy == .compat ? .empty : policy
+    /// - Parameters:
+    ///   - isOptional: whether the key has a fallback for a missing value, whatever the policy.
+    ///   - compat: what EMQX makes of a missing value there.
+    mutating func compile(_ text: String, isOptional: Bool = false, compat: MissingPolicy = .empty) throws(SinkFailure)
+        -> Template
+    {
+        let missing = isOptional ? .empty : policy == .compat ? compat : policy
         let template = Template.compile(text, extensions: extensions, missing: missing)
         try add(template.placeholders)
         return template

@@ -13,13 +13,14 @@ from support.servers import (
     KafkaTarget,
     MosquittoTarget,
     PostgresTarget,
+    RedisTarget,
     SluiceTarget,
     wait_for_alarm,
     wait_for_counters,
 )
 from support.waiting import wait_for
 
-TARGETS = [PostgresTarget, InfluxDBTarget, KafkaTarget, MosquittoTarget]
+TARGETS = [PostgresTarget, RedisTarget, InfluxDBTarget, KafkaTarget, MosquittoTarget]
 
 
 @pytest.fixture(params=TARGETS)
@@ -105,6 +106,8 @@ def test_a_hung_server_delays_nothing_else(sluice, client, faulty_receiver, targ
     target.wait_for({"a": list(range(50))})
 
 
+# Redis has its server in the connector's `parameters`, and a test of its own.
+@pytest.mark.parametrize("target", [kind for kind in TARGETS if kind is not RedisTarget], indirect=True)
 def test_the_api_probes_creates_and_tests_an_action(sluice, target):
     node = serve(sluice)
     api, keys = node.api, dict(target.action)

@@ -14,6 +14,7 @@ from support.kafka_scripted import INVALID_RECORD, ScriptedKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
 from support.postgres import Postgres
+from support.redis_server import Redis
 from support.servers import rule_file
 from support.slow_link import SlowLink
 
@@ -161,6 +162,33 @@ class Kafka(Subject):
         return {"bootstrap_hosts": f"127.0.0.1:{broker.advertised}"}
 
 
+class RedisLists(Subject):
+    type, error, target_error, poison = "redis", "OOM", "NOPERM", '{"suffix": "-string"}'
+
+    def __init__(self, closing):
+        super().__init__(closing)
+        self.server = Redis().start()
+        self.close, self.environment = self.server.close, self.server.environment
+        self.reader = closing(self.server.client(decode_responses=True))
+        self.reader.set("flow:a-string", "not a list")
+        command = ["RPUSH", "flow:${target}${payload.suffix:-}", "${payload}"]
+        self.action = self.server.keys | {"username": "sluice", "command_template": command}
+        self.repair()
+
+    def rows(self):
+        return self.reader.lrange("flow:a", 0, -1) + self.reader.lrange("flow:b", 0, -1)
+
+    def refuse_all(self):
+        self.reader.config_set("maxmemory", 1)
+
+    def refuse_target(self):
+        self.server.set_user("~flow:a", "+@all")
+
+    def repair(self):
+        self.reader.config_set("maxmemory", 0)
+        self.server.set_user("~*", "+@all")
+
+
 class MQTT(Subject):
     type, error, target_error, poison = "mqtt", "not_authorized", "not_authorized", "x" * 300_001
 
@@ -255,4 +283,4 @@ class Archive(File):
         return [row["payload"] for row in archive.published(archive.finished_rows(self.broker))]
 
 
-SUBJECTS = [Webhook, PostgreSQL, InfluxDB, Kafka, MQTT, File, DiskLog, Archive]
+SUBJECTS = [Webhook, PostgreSQL, RedisLists, InfluxDB, Kafka, MQTT, File, DiskLog, Archive]

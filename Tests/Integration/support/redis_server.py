@@ -34,6 +34,11 @@ class Redis(ServerProcess):
         options = {"password": password, "socket_timeout": 30, "retry": None, "protocol": 2, **options}
         return redis.Redis("127.0.0.1", self.port, **options)
 
+    def set_user(self, *rules, name="sluice"):
+        """The user logs in with `PASSWORD`, and has only these permissions. Its connections stay open."""
+        with self.client() as client:
+            client.execute_command("ACL", "SETUSER", name, "reset", "on", f">{PASSWORD}", *rules)
+
     def answers(self):
         try:
             with self.client() as client:

@@ -10,6 +10,7 @@ from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
 from support.postgres import Postgres
+from support.redis_server import Redis
 from support.waiting import wait_for
 
 FAST = {"retry": {"initial": "50ms", "max": "200ms"}, "circuit_breaker": {"open_for": "200ms"}}
@@ -150,6 +151,25 @@ class KafkaTarget(Target):
         self.server.set_delay(600_000)
         yield
         self.server.set_delay(0)
+
+
+class RedisTarget(Target):
+    type = "redis"
+
+    def __init__(self, server=None):
+        self.server = server or Redis().start()
+        self.action = self.server.keys | {"command_template": ["RPUSH", "flow", ROW]}
+        self.environment = self.server.environment
+
+    def rows(self):
+        with self.server.client() as reader:
+            return [tuple(json.loads(row).values()) for row in reader.lrange("flow", 0, -1)]
+
+    def kill(self):
+        self.server.kill()
+
+    def hung(self):
+        return self.server.stopped()
 
 
 class MosquittoTarget(Target):

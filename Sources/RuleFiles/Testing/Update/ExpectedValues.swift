@@ -98,7 +98,9 @@ struct ExpectedValues {
             if RuleTestCheck.jsonMembers.contains(name), case .string(let bytes) = value {
                 value = (try? seen.payloads.value(of: bytes, in: effect, for: entry, of: node, path: path)) ?? value
             }
-            if name == "parameters" { value = RuleTestCheck.typed(parameters: value, like: entry.value) }
+            if RuleTestCheck.textLists.contains(name) {
+                value = RuleTestCheck.typed(parameters: value, like: entry.value)
+            }
             update(entry.value, value, "\(path).\(name)", ["headers", "json", "user_properties"].contains(name))
         }
     }

@@ -1,0 +1,54 @@
+import RuleEngine
+
+/// The items of a `command_template`, and what their positions mean to Redis.
+struct CommandTemplate: Sendable {
+    private static let scripts: Set = ["EVAL", "EVALSHA", "FCALL", "EVAL_RO", "EVALSHA_RO", "FCALL_RO"]
+    /// Their first argument is not their only key. The names that end in `STORE`, `MOVE`, `MERGE` or `MSET` are such too.
+    private static let withOtherKeys: Set = [
+        "BITOP", "COPY", "DEL", "LMPOP", "MSETNX", "RENAME", "RENAMENX", "RPOPLPUSH", "SORT", "TOUCH", "TS.MADD",
+        "UNLINK", "XGROUP", "ZMPOP",
+    ]
+
+    /// Not empty.
+    let items: [String]
+    /// In upper case.
+    let name: String
+    /// Its first arguments are the script or its name, and the number of keys.
+    let isScript: Bool
+    /// Whether its first argument is its only key or channel.
+    let hasOneKey: Bool
+    /// So many items at the beginning have no placeholder.
+    let literalCount: Int
+    /// Whether all rows have the same keys.
+    let hasLiteralKeys: Bool
+    /// The items that are fields and their values in turn; empty for other commands.
+    let pairs: Range<Int>
+    /// The items one of which is a result of `map_to_redis_hset_args`. Only a template that lacks a value otherwise has any, so
+    /// a payload that looks like such a result adds no argument to a complete command.
+    let fieldLists: [Int]
+
+    init(_ items: [String], extensions: Bool) {
+        let name = items[0].uppercased()
+        let templates = items.map { Template.compile($0, extensions: extensions) }
+        let literalCount = templates.prefix { $0.constant != nil }.count
+        let isScript = Self.scripts.contains(name)
+        let hasSuffix = ["STORE", "MOVE", "MERGE", "MSET"].contains(where: name.hasSuffix)
+        let hasOneKey = !isScript && !Self.withOtherKeys.contains(name) && (!hasSuffix || name == "HMSET")
+        let keyCount = isScript && items.count > 2 ? Int(items[2]) : nil
+        let keysEnd = keyCount.map { 3 + min($0, items.count) } ?? (hasOneKey ? 2 : items.count)
+        let firstField =
+            name == "HSET" || name == "HMSET" ? 2 : name == "XADD" ? items.firstIndex(of: "*").map { $0 + 1 } : nil
+        let pairs = min(firstField ?? items.count, items.count)..<items.count
+        self.items = items
+        self.name = name
+        self.isScript = isScript
+        self.hasOneKey = hasOneKey
+        self.literalCount = literalCount
+        self.pairs = pairs
+        hasLiteralKeys = literalCount >= min(keysEnd, items.count)
+        fieldLists = pairs.filter { index in
+            !pairs.count.isMultiple(of: 2) && (index - pairs.lowerBound).isMultiple(of: 2)
+                && templates[index].isSingleValue && templates[index].placeholders.first?.kind == .value
+        }
+    }
+}
