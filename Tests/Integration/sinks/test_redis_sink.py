@@ -11,7 +11,7 @@ from support.cluster import alarms
 from support.processes import PASSWORD
 from support.redis_proxy import RedisProxy
 from support.redis_server import Redis
-from support.servers import FAST, letters, wait_for_alarm, wait_for_counters
+from support.servers import FAST, full_batches, letters, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 APPEND = ["RPUSH", "list", "${payload}"]
@@ -216,23 +216,25 @@ def test_tls_with_a_client_certificate_and_a_closed_idle_connection(start, clien
 
 def test_the_script_of_the_manual_stores_a_repeated_row_once(start, client, server, reader):
     script = ["EVAL", EXACTLY_ONCE, 2, "once", "seen:${meta.delivery_id}", "${payload}"]
-    broker = start(once=script, list=APPEND)
-    publisher = client(broker)
-    for name in ("once", "list"):
-        publisher.publish(name, "first", qos=1)
-        wait_for_counters(broker, sink(name), success=1)
+    cases = {"once": script, "list": APPEND}
+    broker = start(**{name: {"command_template": items, "batch": full_batches(20)} for name, items in cases.items()})
+    publisher, first, second = client(broker), numbers(20), numbers(40)[20:]
+    for name in cases:
+        publisher.publish_all(name, first, 1)
+        wait_for_counters(broker, sink(name), success=20)
     # The server runs the commands after the node's death, so the next run sends them again.
     with server.stopped():
-        for name in ("once", "list"):
-            publish_as_one_batch(broker, publisher, name, numbers(20))
+        for name in cases:
+            publisher.publish_all(name, second, 1)
             wait_for_counters(broker, sink(name), inflight=20)
         broker.kill()
-    wait_for(lambda: reader.llen("once") == reader.llen("list") == 21)
+    wait_for(lambda: reader.llen("once") == reader.llen("list") == 40)
     broker.start()
-    for name in ("once", "list"):
-        wait_for_counters(broker, sink(name), success=20)
-    assert reader.lrange("list", 1, -1) == numbers(20) * 2
-    assert reader.lrange("once", 1, -1) == numbers(20)
+    for name in cases:
+        wait_for(lambda name=name: broker.sink(sink(name))["success"] >= 20)
+        wait_for_counters(broker, sink(name), queuing=0, inflight=0)
+    assert reader.lrange("list", 0, -1)[-40:] == second * 2
+    assert reader.lrange("once", 0, -1) == first + second
 
 
 def test_the_api_probes_creates_and_tests_an_action(sluice, server, reader):
