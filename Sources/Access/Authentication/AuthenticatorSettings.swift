@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import JSONTree
+import PostgreSQL
 
 /// A kind of authenticator. To add one, write its file and name it in ``AuthenticatorSettings/types``.
 protocol AuthenticatorType: EntryType {
@@ -28,7 +29,7 @@ package struct AuthenticatorSettings: EntrySettings {
         PasswordAuthenticator.BuiltInOptions.self,
         PasswordAuthenticator.FileOptions.self,
         HTTPAuthenticator.Options.self,
-        PostgreSQLAuthenticator.Options.self,
+        DatabaseAuthenticator<PostgreSQLServer>.Options.self,
         ScramAuthenticator.Options.self,
         TokenAuthenticator.Options.self,
         CertificateAuthenticator.Options.self,

@@ -1,10 +1,17 @@
 package import ConfigSchema
 package import JSONTree
+import PostgreSQL
 
 /// A kind of authorization source. To add one, write its file and name it in ``SourceSettings/types``.
 protocol SourceType: EntryType {
     static var name: String { get }
+    /// Whether none of its rules can deny.
+    static var onlyAllows: Bool { get }
     func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource
+}
+
+extension SourceType {
+    static var onlyAllows: Bool { false }
 }
 
 /// An enabled entry of `authorization.sources`.
@@ -13,7 +20,7 @@ package struct SourceSettings: EntrySettings {
         FileSourceOptions.self,
         BuiltInSourceOptions.self,
         HTTPAuthorizer.Options.self,
-        PostgreSQLAuthorizer.Options.self,
+        DatabaseAuthorizer<PostgreSQLServer>.Options.self,
     ]
 
     let options: any SourceType

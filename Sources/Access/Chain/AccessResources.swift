@@ -11,7 +11,7 @@ struct AccessResources: Sendable {
     let lines: LogThrottle
     let dataDirectory: String?
 
-    /// The API gives certificates as PEM text, and libcurl and libpq read files.
+    /// The API gives certificates as PEM text, and the client libraries read files.
     func withFiles(_ settings: ClientTLSSettings) throws(AccessFailure) -> ClientTLSSettings {
         var settings = settings
         settings.caCertificateFile = try settings.caCertificateFile.map(file)

@@ -1,21 +1,20 @@
-import PostgreSQL
 import Synchronization
 
 /// Finds the ``ConnectionPool`` for a set of connection keys. A pool ends with the last entry that uses it. Any thread.
 final class ConnectionPools: Sendable {
     private struct Entry {
-        let server: PostgreSQLServer
-        weak var pool: ConnectionPool?
+        weak var pool: (any AnyObject & Sendable)?
     }
 
     private let entries = Mutex<[Entry]>([])
 
-    func pool(for server: PostgreSQLServer, lines: LogThrottle) -> ConnectionPool {
+    func pool<Server: Database>(for server: Server, lines: LogThrottle) -> ConnectionPool<Server> {
         entries.withLock { entries in
             entries.removeAll { $0.pool == nil }
-            if let pool = entries.first(where: { $0.server.connects(like: server) })?.pool { return pool }
+            let pools = entries.compactMap { $0.pool as? ConnectionPool<Server> }
+            if let pool = pools.first(where: { $0.server.connects(like: server) }) { return pool }
             let pool = ConnectionPool(server, lines: lines)
-            entries.append(Entry(server: server, pool: pool))
+            entries.append(Entry(pool: pool))
             return pool
         }
     }

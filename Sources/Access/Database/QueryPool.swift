@@ -1,14 +1,13 @@
 import Buffers
 import Logging
-import PostgreSQL
 import Synchronization
 
 /// Runs one query on a bounded number of threads, with connections from a ``ConnectionPool``. The queue is bounded too, and
 /// client addresses take turns in it.
 ///
 /// While the database fails, an idle thread tries it every few seconds, so that the alarm ends without a client. Any thread.
-final class QueryPool: Sendable {
-    typealias Completion = @Sendable (Result<[PostgreSQLConnection.Row], PostgreSQLError>) -> Void
+final class QueryPool<Server: Database>: Sendable {
+    typealias Completion = @Sendable (Result<[DatabaseRow], DatabaseError>) -> Void
 
     private struct Request: Sendable {
         var parameters: [[UInt8]]
@@ -34,34 +33,32 @@ final class QueryPool: Sendable {
         var isStopped = false
     }
 
-    private static let maxQueued = 16_384
-    private static let probeInterval: Int64 = 2000
+    private static var maxQueued: Int { 16_384 }
+    private static var probeInterval: Int64 { 2000 }
 
     let health: SourceHealth
     private let lines: LogThrottle
-    private let settings: QuerySettings
-    private let template: SQLTemplate
-    private let statement: PostgreSQLQuery
-    private let connections: ConnectionPool
+    private let settings: QuerySettings<Server>
+    private let query: Server.Query
+    private let connections: ConnectionPool<Server>
     /// Guards `state` across waits; the mutex only makes it `Sendable`.
     private let monitor = Monitor()
     private let state = Mutex(State())
 
-    /// - Parameters:
-    ///   - columns: for each column that the result must have, the names that it may have.
-    ///   - failure: the log line about a failed query.
-    init(
-        _ settings: QuerySettings, allowed: Set<Template.Placeholder>, columns: [[String]], failure: Logger.Message,
-        _ resources: AccessResources
-    ) throws(AccessFailure) {
+    /// - Parameter failure: the log line about a failed query.
+    init(_ settings: QuerySettings<Server>, failure: Logger.Message, _ resources: AccessResources) throws(AccessFailure)
+    {
         var settings = settings
         settings.server.tls = try resources.withFiles(settings.server.tls)
         self.settings = settings
-        template = try SQLTemplate(settings.query, allowed: allowed)
-        statement = PostgreSQLQuery(template.sql, columns: columns)
+        query = try Server.Query(settings.query)
         lines = resources.lines
         connections = resources.databases.pool(for: settings.server, lines: lines)
         health = SourceHealth(failure, lines: lines)
+        if let advice = query.advice {
+            lines.warning(
+                "A query for \(Server.title) may grant more than intended.", metadata: ["problem": "\(advice)"])
+        }
         try monitor.withLock { () throws(AccessFailure) in try addThread() }
     }
 
@@ -69,7 +66,8 @@ final class QueryPool: Sendable {
 
     /// - Parameter done: called once, on any thread.
     func query(for address: String, _ value: (Template.Placeholder) -> [UInt8]?, _ done: @escaping Completion) {
-        let request = Request(parameters: template.parameters(value), deadline: deadline, done: done)
+        guard let parameters = query.parameters(value) else { return done(.success([])) }
+        let request = Request(parameters: parameters, deadline: deadline, done: done)
         let (isQueued, needsThread) = monitor.withLock {
             state.withLock { state in
                 // One address gets at most three quarters of the queue.
@@ -81,7 +79,7 @@ final class QueryPool: Sendable {
                 return (true, state.queue.count > state.idleThreads)
             }
         }
-        guard isQueued else { return finish(.failure(PostgreSQLError(.timeout, "too many queries are queued")), done) }
+        guard isQueued else { return finish(.failure(DatabaseError(.timeout, "too many queries are queued")), done) }
         guard needsThread else { return }
         do throws(AccessFailure) { try monitor.withLock { () throws(AccessFailure) in try addThread() } } catch {
             // The threads that run take the request.
@@ -111,16 +109,17 @@ final class QueryPool: Sendable {
         while let work = nextWork() {
             switch work {
             case .query(let request):
-                let result = withConnection(request.deadline) { connection throws(PostgreSQLError) in
-                    try connection.rows(of: statement, request.parameters, deadline: request.deadline)
+                let result = withConnection(request.deadline) { connection throws(DatabaseError) in
+                    try query.rows(request.parameters, on: connection, deadline: request.deadline, lines: lines)
                 }
                 finish(result, request.done)
             case .probe:
                 let deadline = deadline
-                let result = withConnection(deadline) { connection throws(PostgreSQLError) in
-                    try connection.validate(statement, deadline: deadline)
+                let result = withConnection(deadline) { connection throws(DatabaseError) in
+                    try query.validate(on: connection, deadline: deadline)
                 }
-                finish(result.map { [] }) { _ in }
+                // No client's value is involved, so the query is at fault.
+                finish(result.map { [] }.mapError { DatabaseError(.statement, $0.description) }) { _ in }
             case .closeIdleConnections: connections.closeIdleConnections()
             }
         }
@@ -153,13 +152,13 @@ final class QueryPool: Sendable {
     }
 
     private func withConnection<Value>(
-        _ deadline: Int64, _ body: (PostgreSQLConnection) throws(PostgreSQLError) -> Value
-    ) -> Result<Value, PostgreSQLError> {
+        _ deadline: Int64, _ body: (Server.Query.Connection) throws(DatabaseError) -> Value
+    ) -> Result<Value, DatabaseError> {
         var isRetry = false
         while true {
-            let lease: ConnectionPool.Lease
+            let lease: ConnectionPool<Server>.Lease
             do { lease = try connections.lease(deadline: deadline) } catch { return .failure(error) }
-            let result = Result { () throws(PostgreSQLError) in try body(lease.connection) }
+            let result = Result { () throws(DatabaseError) in try body(lease.connection) }
             guard case .failure(let error) = result, !error.concernsValue else {
                 connections.release(lease)
                 return result
@@ -173,24 +172,28 @@ final class QueryPool: Sendable {
         }
     }
 
-    private func finish(_ result: Result<[PostgreSQLConnection.Row], PostgreSQLError>, _ done: Completion) {
-        if case .failure(let error) = result, error.kind == .data {
+    private func finish(_ result: Result<[DatabaseRow], DatabaseError>, _ done: Completion) {
+        switch result {
+        case .success: succeeded()
+        // It says nothing about the database: the client library may have refused it.
+        case .failure(let error) where error.kind == .parameter: break
+        case .failure(let error) where error.kind == .data:
             lines.warning(
-                "A row in PostgreSQL does not match the query.", metadata: ["error": "\(error.description.escaped)"])
-        }
-        var nextProbe: Int64?
-        if case .failure(let error) = result, !error.concernsValue {
+                "A row in \(Server.title) does not match the query.",
+                metadata: ["error": "\(error.description.escaped)"])
+            succeeded()
+        case .failure(let error):
             health.failed(error.description.escaped)
-            nextProbe = MonotonicClock.milliseconds + Self.probeInterval
-        } else {
-            health.succeeded()
+            update { $0.nextProbe = MonotonicClock.milliseconds + Self.probeInterval }
         }
-        monitor.withLock {
-            state.withLock {
-                $0.nextProbe = nextProbe
-                $0.nextIdleCheck = MonotonicClock.milliseconds + ConnectionPool.idleTimeout
-            }
-        }
+        update { $0.nextIdleCheck = MonotonicClock.milliseconds + ConnectionPool<Server>.idleTimeout }
         done(result)
     }
+
+    private func succeeded() {
+        health.succeeded()
+        update { $0.nextProbe = nil }
+    }
+
+    private func update(_ change: (inout State) -> Void) { monitor.withLock { state.withLock { change(&$0) } } }
 }

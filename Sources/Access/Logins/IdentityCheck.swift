@@ -13,10 +13,10 @@ package struct IdentityCheck: Sendable {
         switch source.options {
         case let file as FileSourceOptions:
             return warnings(rules?.rules ?? [], source: source.id, of: file.files.first ?? "the file source")
-        case let database as PostgreSQLAuthorizer.Options:
-            let compared = Template.placeholders(in: [database.query.query])
+        case let database as any DatabaseEntryType:
+            let compared = database.query.placeholders
             return unbound.filter { !$0.placeholders.isDisjoint(with: compared) }.map {
-                IdentityWarning($0, source: source.id, place: "the query of the postgresql source")
+                IdentityWarning($0, source: source.id, place: "the \(database.query.key) of the \(source.id) source")
             }
         case let service as HTTPAuthorizer.Options:
             // A service that gets no verified name can only decide by another.

@@ -41,12 +41,12 @@ extension TokenAuthenticator.Options {
     }
 }
 
-extension PostgreSQLAuthenticator.Options {
+extension DatabaseAuthenticator.Options {
     var verifiedNames: VerifiedNames {
-        let compared = Template.placeholders(in: [query.query])
+        let compared = query.placeholders
         return VerifiedNames(
             clientID: compared.contains(.clientID), username: compared.contains(.username),
-            setting: "${NAME} in the authenticator's query")
+            setting: "${NAME} in the authenticator's \(query.key)")
     }
 }
 

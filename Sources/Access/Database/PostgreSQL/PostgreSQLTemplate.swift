@@ -1,14 +1,11 @@
 /// A query whose placeholders are bound parameters: `… WHERE username = ${username}` is sent as `… = $1`.
-struct SQLTemplate: Sendable {
+struct PostgreSQLTemplate: Sendable {
     let sql: String
-    private let placeholders: [Template.Placeholder]
+    let placeholders: [Template.Placeholder]
 
     /// Quotes directly around a placeholder are removed. [EMQX strip_double_quote]
-    init(_ text: String, allowed: Set<Template.Placeholder>) throws(AccessFailure) {
-        var pieces: [Template.Piece]
-        do throws(AccessRuleError) { pieces = try Template(text, allowed: allowed).pieces } catch {
-            throw AccessFailure("query: \(error)")
-        }
+    init(_ query: QueryText) throws(AccessFailure) {
+        var pieces = try query.template(query.text).pieces
         var sql: [UInt8] = []
         var placeholders: [Template.Placeholder] = []
         for index in pieces.indices {
@@ -22,8 +19,8 @@ struct SQLTemplate: Sendable {
                     pieces[index + 1] = .text(Array(next.dropFirst()))
                 }
                 guard !Self.endsInString(sql[...]) else {
-                    throw AccessFailure(
-                        "query: ${\(placeholder.name)} is inside a string; join the parts, as in 'a' || ${\(placeholder.name)}"
+                    throw query.failure(
+                        "${\(placeholder.name)} is inside a string; join the parts, as in 'a' || ${\(placeholder.name)}"
                     )
                 }
                 placeholders.append(placeholder)
@@ -33,9 +30,6 @@ struct SQLTemplate: Sendable {
         self.sql = String(decoding: sql, as: UTF8.self)
         self.placeholders = placeholders
     }
-
-    /// A value that the client lacks is empty.
-    func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]] { placeholders.map { value($0) ?? [] } }
 
     private static func endsInString(_ sql: ArraySlice<UInt8>) -> Bool {
         var isInString = false

@@ -1,0 +1,80 @@
+import Buffers
+import ConfigSchema
+import PostgreSQL
+
+/// [EMQX authn: postgresql] [EMQX authz: postgresql]
+extension PostgreSQLServer: Database {
+    typealias Query = PostgreSQLLookup
+
+    static let source = AccessSource.postgresql
+    static let title = "PostgreSQL"
+    static let alarmsOnRows = false
+
+    /// Milliseconds.
+    private static let minServerWait: Int64 = 250
+
+    static func isSuperuser(_ value: String) -> Bool { value == "t" || value == "true" || Int(value) ?? 0 != 0 }
+
+    /// A connection that no server answers is dropped as soon as another one works.
+    func connect(deadline: Int64, isOnlyOne: () -> Bool) throws(DatabaseError) -> PostgreSQLConnection {
+        do throws(PostgreSQLError) {
+            let start = MonotonicClock.milliseconds
+            let connection = try PostgreSQLConnection(self, deadline: deadline)
+            // Connecting takes several round trips, so a slow link is not taken for a full pool.
+            let interval = max(Self.minServerWait, MonotonicClock.milliseconds - start)
+            if try connection.awaitServer(deadline: deadline, interval: interval, keepsWaiting: isOnlyOne) {
+                return connection
+            }
+        } catch { throw DatabaseError(error) }
+        throw DatabaseError(.connection, "the pooler has no free connection to the server")
+    }
+}
+
+struct PostgreSQLLookup: DatabaseQuery {
+    private let template: PostgreSQLTemplate
+    private let statement: PostgreSQLQuery
+
+    static func declare(_ keys: KeySection, for purpose: QueryPurpose) -> QueryText { .sql(keys, for: purpose) }
+
+    init(_ text: QueryText) throws(AccessFailure) {
+        template = try PostgreSQLTemplate(text)
+        statement = PostgreSQLQuery(template.sql, columns: text.purpose.requiredColumns)
+    }
+
+    /// A value that the client lacks is empty.
+    func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
+        template.placeholders.map { value($0) ?? [] }
+    }
+
+    func validate(on connection: PostgreSQLConnection, deadline: Int64) throws(DatabaseError) {
+        do { try connection.validate(statement, deadline: deadline) } catch { throw DatabaseError(error) }
+    }
+
+    func rows(_ parameters: [[UInt8]], on connection: PostgreSQLConnection, deadline: Int64, lines: LogThrottle)
+        throws(DatabaseError) -> [DatabaseRow]
+    {
+        do { return try connection.rows(of: statement, parameters, deadline: deadline) } catch {
+            throw DatabaseError(error)
+        }
+    }
+
+    static func rule(in row: DatabaseRow) -> DatabaseRow {
+        var rule = row
+        rule["retain"] = row["retain"].map { ["t": "true", "f": "false"][$0] ?? $0 }
+        return rule
+    }
+}
+
+extension DatabaseError {
+    fileprivate init(_ error: PostgreSQLError) {
+        let kind: Kind =
+            switch error.kind {
+            case .connection: error.isConnectionLimit ? .connectionLimit : .connection
+            case .timeout: .timeout
+            case .parameter: .parameter
+            case .data: .data
+            case .statement: .statement
+            }
+        self.init(kind, error.description)
+    }
+}
