@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Measures logins against PostgreSQL, and connected clients' latency while the database hangs. `make bench-logins`."""
+"""Measures logins against each database, and connected clients' latency while it hangs. `make bench-logins`.
 
-import hashlib
+Arguments select databases: postgresql, mysql, redis.
+"""
+
 import json
 import statistics
 import subprocess
@@ -11,11 +13,14 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests" / "Integration"))
+from support.access_databases import DIGEST, STORES, running
 from support.broker import Sluice, binary, free_port
-from support.postgres import Postgres
 
 CLIENTS = 10_000
+USERS = 100_000
 RUNS = 3
+# Logins per second.
+AIM = 2000
 
 
 def bench(command: str, port: int, flags: str) -> subprocess.Popen[str]:
@@ -40,32 +45,31 @@ def latency(port: int) -> Any:
     return report(bench("roundtrip", port, "-c 20 -q 1 -im 10 --duration 4"))["received"]["latency_us"]["p99"] / 1000
 
 
-def main() -> None:
-    database = Postgres()
+def measure(store: Any) -> None:
+    place, entry = store.users([(f"user{number}", DIGEST, "pepper", False) for number in range(USERS)])
+    inner = free_port()
+    listeners = {"tcp": {"inner": {"bind": f"127.0.0.1:{inner}", "enable_authn": False}}}
+    node = Sluice({"authentication": [entry], "listeners": listeners}, env=store.server.environment).start()
     try:
-        digest = hashlib.sha256(b"saltpw").hexdigest()
-        database.start().sql(f"""
-            CREATE TABLE users AS SELECT 'user' || n AS name, '{digest}' AS password_hash, 'salt' AS salt
-                FROM generate_series(1, 100000) n;
-            CREATE UNIQUE INDEX ON users (name); ANALYZE""")
-        query = "SELECT password_hash, salt FROM users WHERE name = ${username}"
-        entry = {"mechanism": "password_based", "backend": "postgresql", **database.keys, "query": query}
-        inner = free_port()
-        listeners = {"tcp": {"inner": {"bind": f"127.0.0.1:{inner}", "enable_authn": False}}}
-        node = Sluice({"authentication": [entry], "listeners": listeners}, env=database.environment).start()
-        try:
-            for name, port in [("PostgreSQL, SHA-256", node.port), ("no authentication", inner)]:
-                print(f"{name}: {statistics.median(logins_per_second(port) for _ in range(RUNS)):,.0f} logins/s")
-            print(f"p99 of other clients, database working: {latency(inner)} ms")
-            with database.locked("users"):
-                hanging = [bench("conn", node.port, "-c 1 -u user7 -P pw") for _ in range(16)]
-                print(f"p99 of other clients, database hanging: {latency(inner)} ms")
-                for process in hanging:
-                    process.communicate(timeout=60)
-        finally:
-            node.close()
+        rate, bare = (statistics.median(logins_per_second(port) for _ in range(RUNS)) for port in (node.port, inner))
+        print(f"{store.title}, SHA-256: {rate:,.0f} logins/s (aim: {AIM:,}); no authentication: {bare:,.0f}")
+        print(f"p99 of other clients, database working: {latency(inner)} ms")
+        with store.hanging(place):
+            hanging = [bench("conn", node.port, "-c 1 -u user7 -P pw") for _ in range(16)]
+            print(f"p99 of other clients, database hanging: {latency(inner)} ms")
+            for process in hanging:
+                process.communicate(timeout=60)
     finally:
-        database.close()
+        node.close()
+
+
+def main() -> None:
+    stores = {store.type: store for store in STORES}
+    if unknown := set(sys.argv[1:]) - stores.keys():
+        sys.exit(f"unknown database {min(unknown)}; choose from {', '.join(stores)}")
+    for name in sys.argv[1:] or stores:
+        with running(stores[name]) as store:
+            measure(store)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import JSONTree
+import MySQL
 import PostgreSQL
 
 /// A kind of authenticator. To add one, write its file and name it in ``AuthenticatorSettings/types``.
@@ -30,6 +31,7 @@ package struct AuthenticatorSettings: EntrySettings {
         PasswordAuthenticator.FileOptions.self,
         HTTPAuthenticator.Options.self,
         DatabaseAuthenticator<PostgreSQLServer>.Options.self,
+        DatabaseAuthenticator<MySQLServer>.Options.self,
         ScramAuthenticator.Options.self,
         TokenAuthenticator.Options.self,
         CertificateAuthenticator.Options.self,

@@ -60,7 +60,8 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
         _ done: @escaping @Sendable (AuthenticationStep) -> Void
     ) {
         let text = row["password_hash"] ?? row["password"]
-        guard let text, let stored = hash.read(text, salt: row["salt"] ?? "") else {
+        let salt = row["salt"] ?? ""
+        guard let text, let stored = hash.read(text, salt: salt) else {
             resources.lines.warning(
                 "A user's row in \(Server.title) has no password_hash of the configured algorithm.",
                 metadata: ["client.id": "\(request.clientID.escaped)"])
@@ -72,8 +73,10 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
         }
         rowAlarm.end(for: request.name)
         let grant = Grant(isSuperuser: row["is_superuser"].map(Server.isSuperuser) ?? false)
-        let compare: WorkPool.Work = { [verified] in
-            done(verified.matches(stored, password) ? .allow(grant) : .deny(.badCredentials))
+        let compare: WorkPool.Work = { [self] in
+            if verified.matches(stored, password) { return done(.allow(grant)) }
+            if salt.unicodeScalars.contains("\u{FFFD}") { raiseAlarm("its salt is not UTF-8 text", request) }
+            done(.deny(.badCredentials))
         }
         guard stored.isSlow else { return compare() }
         if !resources.hashing.submit(for: request.peerHost, compare) { done(.deny(.busy)) }

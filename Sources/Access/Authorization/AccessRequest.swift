@@ -27,6 +27,8 @@ package enum AccessSource: String, Sendable {
     case http
     case postgresql
     case cache
+    case mysql
+    case redis
 }
 
 /// What authorization decided, and who did. [EMQX: client.check_authz_complete]

@@ -20,8 +20,9 @@ package struct AuthorizationSettings: Sendable {
 
     init(_ keys: KeySection, isConfigured: Bool) {
         self.isConfigured = isConfigured
-        noMatch = keys.declare(
+        let noMatch = Field(
             "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "The decision when no source matches.")
+        self.noMatch = keys.declare(noMatch)
         denyAction = keys.declare(
             "deny_action", FieldType<DenyAction>.choice, default: .ignore,
             doc: "Whether a client is disconnected when an action is denied.")
@@ -35,10 +36,18 @@ package struct AuthorizationSettings: Sendable {
         cacheExcludes = cache.declare(
             "excludes", .list(.nonEmptyString), default: [], doc: "Topic filters whose decisions are not cached.")
 
-        sources = keys.declare(
+        let sources = Field(
             "sources", .list(SourceSettings.fieldType), default: [],
-            doc: "Checked in this order; the first source that matches decides."
-        ).compactMap(SourceSettings.init)
+            doc: "Checked in this order; the first source that matches decides.")
+        self.sources = keys.declare(sources).compactMap(SourceSettings.init)
+        keys.check { values, context in
+            let last = values[sources].compactMap(SourceSettings.init).last
+            guard values[noMatch] == .allow, let problem = last?.problemBeforeAllow else { return }
+            context.report(
+                (values.node(noMatch) ?? values.node).problem(
+                    .noEffect, problem, severity: .warning, hint: "set authorization.no_match to deny",
+                    showsSource: false))
+        }
         setsNoMatch = keys.isSet("no_match")
     }
 

@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import JSONTree
+import MySQL
 import PostgreSQL
 
 /// A kind of authorization source. To add one, write its file and name it in ``SourceSettings/types``.
@@ -21,6 +22,7 @@ package struct SourceSettings: EntrySettings {
         BuiltInSourceOptions.self,
         HTTPAuthorizer.Options.self,
         DatabaseAuthorizer<PostgreSQLServer>.Options.self,
+        DatabaseAuthorizer<MySQLServer>.Options.self,
     ]
 
     let options: any SourceType
@@ -28,6 +30,12 @@ package struct SourceSettings: EntrySettings {
 
     package var id: String { type(of: options).name }
     var files: [String] { options.files }
+
+    /// Why it restricts nothing as the last source before a `no_match` of `allow`; nil if it can deny.
+    var problemBeforeAllow: String? {
+        guard type(of: options).onlyAllows else { return nil }
+        return "the rules of the \(id) source only allow and no_match is allow, so they restrict nothing"
+    }
 
     init?(_ entry: VariantValues) {
         guard let settings = Self.variants[Self.index(of: entry.values.node)].read(entry) else { return nil }

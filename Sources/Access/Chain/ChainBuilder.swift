@@ -117,6 +117,13 @@ struct ChainBuilder: Sendable {
                 "The API's authorization settings cannot be read, so no_match is deny.", metadata: ["error": "\(error)"]
             )
         }
+        // Without the API's changes, loading the configuration has reported it.
+        if !definitions.isEmpty, authorization.noMatch == .allow,
+            let problem = sources.last?.settings?.problemBeforeAllow
+        {
+            resources.lines.warning(
+                "An authorization source has no effect; set no_match to deny.", metadata: ["problem": "\(problem)"])
+        }
         return ActiveChains(
             authentication: AuthenticationChain(authenticators.map(\.link), pool: resources.hashing),
             listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),

@@ -63,7 +63,7 @@ extension JSONValue {
         self = JSONValue(node.withoutSecrets.json.bytes) ?? [:]
         let hidden = JSONValue.string(YAMLNode.hiddenText)
         // These take no placeholders, so a `${` in them is part of the secret.
-        for name in ["password", "secret"] where self[name] != nil { self[name] = hidden }
+        for name in ["password", "sentinel_password", "secret"] where self[name] != nil { self[name] = hidden }
         if self["ssl"]?["keyfile"]?.string?.isPEM == true { self["ssl"]?["keyfile"] = hidden }
     }
 

@@ -11,6 +11,11 @@ package import Logging
 package final class AccessDeployment: Sendable {
     /// Milliseconds for which a change waits for concurrent changes, and for the cluster's tables to arrive.
     private static let timeout: Int64 = 5000
+    /// The authenticators and authorization sources at ``ClusterFeatures/oldestSupported``. A newer one needs no line here.
+    private static let entriesOfAllVersions: Set = [
+        "password_based:built_in_database", "password_based:file", "password_based:http", "password_based:postgresql",
+        "scram:built_in_database", "jwt", "client_certificate", "file", "built_in_database", "http", "postgresql",
+    ]
 
     package let access: AccessControl
     private let node: BrokerNode
@@ -80,8 +85,11 @@ package final class AccessDeployment: Sendable {
         node.accessChanged()
     }
 
-    func change(chains change: @escaping ChainTable.Change) throws {
-        try follower.requireFeatureLevel(MetaTableName.chains.featureLevel)
+    /// - Parameter id: of the entry that the change creates or replaces.
+    func change(chains change: @escaping ChainTable.Change, storing id: String? = nil) throws {
+        // A node denies all that it asks of an entry whose type it does not know, also of a disabled one.
+        let isNew = id.map { !Self.entriesOfAllVersions.contains($0) } ?? false
+        try follower.requireFeatureLevel(isNew ? ClusterFeatures.level : MetaTableName.chains.featureLevel)
         try self.change(access.chainTable, .chains, [change])
         access.activateChains()
         node.accessChanged()

@@ -1,23 +1,18 @@
-"""Users and access rules in PostgreSQL."""
+"""Users and access rules in PostgreSQL. test_databases.py has what all databases share."""
 
-import hashlib
 import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from support.access import connack, suback
-from support.api import serve
+from support.access import suback
+from support.access_databases import BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE, PostgresStore, login
 from support.broker import free_port, run_sluice
 from support.cluster import alarms
 from support.importing import Imported
 from support.mqtt import unique
 from support.postgres import PASSWORD, Postgres, pgbouncer
 from support.waiting import wait_for
-
-BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE = 0x86, 0x87, 0x88
-# "pw" by bcrypt, at cost 4.
-BCRYPT = "$2b$04$bsN6//D8A79H7zT6E8dwNuFMp.xSPQaUkIJDKbMY.WR.x76.65R0e"
 
 
 @pytest.fixture(scope="module")
@@ -31,13 +26,7 @@ def database(certificates):
 
 @pytest.fixture
 def users(database):
-    """A table in which ada, root and 张三 have the password pw."""
-    table, digest = unique("users").replace("-", "_"), hashlib.sha256(b"pepperpw").hexdigest()
-    database.sql(f"""
-        CREATE TABLE {table} (username text, password_hash text, salt text, is_superuser boolean);
-        INSERT INTO {table} VALUES ('ada', '{digest}', 'pepper', NULL), ('root', '{digest}', 'pepper', true),
-            ('张三', '{digest}', 'pepper', false), ('blank', NULL, NULL, false), ('slow', '{BCRYPT}', NULL, false)""")
-    return table
+    return PostgresStore(database).users()[0]
 
 
 def authenticator(database, table, **keys):
@@ -53,27 +42,6 @@ def source(database, rows, **keys):
         INSERT INTO {table} (username, permission, action, topic, qos, retain) VALUES {rows}""")
     query = f"SELECT permission, action, topic, qos, retain FROM {table} WHERE username = ${{username}} ORDER BY n"
     return table, {"type": "postgresql", **database.keys, "query": query, **keys}
-
-
-def login(node, name, password="pw"):
-    return connack(node.port, username=name, password=password)
-
-
-def test_the_first_row_decides_and_no_row_passes_on(sluice, database, users):
-    chain = [
-        authenticator(database, users, disable_prepared_statements=True),
-        {"mechanism": "password_based", "backend": "built_in_database"},
-    ]
-    node = serve(sluice, config={"authentication": chain}, env=database.environment)
-    for name in ("local", "ada"):
-        node.api.post(
-            "authentication/password_based:built_in_database/users", {"user_id": name, "password": "other"}, 201
-        )
-    assert [login(node, name) for name in ("ada", "张三", "slow")] == [0, 0, 0]
-    assert login(node, "local", "other") == 0
-    refused = [("ada", "other"), ("ada", None), ("slow", "no"), ("blank", ""), ("nobody", "pw"), ("x' OR '1'='1", "pw")]
-    assert {login(node, *pair) for pair in refused} == {BAD_PASSWORD}
-    assert PASSWORD not in node.output + str(node.api.get("authentication"))
 
 
 def test_a_name_that_its_column_cannot_hold_is_unknown_and_raises_no_alarm(sluice, database):
@@ -100,14 +68,14 @@ def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, databa
         database,
         """('ada', 'deny', 'all', 'site/lab', NULL, NULL), ('ada', 'allow', 'subscribe', 'site/+', 1, NULL),
         ('ada', 'allow', 'publish', 'own/${username}', NULL, false), ('ada', 'maybe', 'all', 'odd', NULL, NULL),
-        ('ada', 'allow', 'all', 'after/malformed', NULL, NULL), ('张三', 'deny', 'all', '#', NULL, NULL)""",
+        ('ada', 'allow', 'all', 'after/malformed', NULL, NULL), ('张三😀', 'deny', 'all', '#', NULL, NULL)""",
     )
     config = {
         "authentication": [authenticator(database, users)],
         "authorization": {"no_match": "allow", "sources": [entry]},
     }
     node = sluice(config=config, env=database.environment)
-    ada, root, zhang = (client(node, version=5, username=name, password="pw") for name in ("ada", "root", "张三"))
+    ada, root, zhang = (client(node, version=5, username=name, password="pw") for name in ("ada", "root", "张三😀"))
     assert suback(ada, "site/hall", "site/lab", "after/malformed", qos=1) == [1, NOT_AUTHORIZED, NOT_AUTHORIZED]
     assert suback(ada, "site/yard", qos=0) == [NOT_AUTHORIZED]
     assert suback(zhang, "$SYS/#") == [NOT_AUTHORIZED]
@@ -118,49 +86,15 @@ def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, databa
     node.wait_for_output("An access rule in PostgreSQL is malformed")
 
 
-def test_an_outage_denies_with_an_alarm_that_ends_by_itself(sluice, client):
-    database = Postgres()
-    try:
-        database.start().sql(
-            "CREATE TABLE users AS SELECT 'ada' AS username, 'pw' AS password_hash, '' AS salt, false AS is_superuser"
-        )
-        _, entry = source(database, "('ada', 'allow', 'all', '#', NULL, NULL)")
-        users = authenticator(database, "users", password_hash_algorithm={"name": "plain"})
-        config = {"authentication": [users], "authorization": {"no_match": "allow", "sources": [entry]}}
-        node = sluice(config=config, env=database.environment)
-        ada = client(node, version=5, username="ada", password="pw")
-        database.stop()
-        assert login(node, "ada") == UNAVAILABLE
-        assert suback(ada, "t") == [NOT_AUTHORIZED]
-        expected = ["authentication:1:password_based:postgresql", "authorization:1:postgresql"]
-        wait_for(lambda: sorted(alarms(node)) == expected)
-        database.start()
-        wait_for(lambda: alarms(node) == [])
-        assert suback(ada, "t") == [0]
-        # The pool's idle connections are dead after this.
-        database.stop()
-        database.start()
-        assert login(node, "ada") == 0
-    finally:
-        database.close()
-
-
-def test_a_hanging_database_is_bounded_and_delays_no_connected_client(sluice, client, database, users):
-    entry = authenticator(database, users, pool_size=2, query_timeout="1s")
+def test_the_server_ends_the_queries_that_have_timed_out(sluice, database, users):
+    entry = authenticator(database, users, pool_size=2, query_timeout="1s", disable_prepared_statements=True)
     node = sluice(config={"authentication": [entry]}, env=database.environment)
-    ada = client(node, username="ada", password="pw")
-    ada.subscribe("t")
     waiting = f"SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%{users}%'"
-    with database.locked(users), ThreadPoolExecutor(20) as pool:
-        logins = pool.map(lambda _: login(node, "ada"), range(20))
-        ada.publish("t", "meanwhile", qos=1)
-        assert ada.message().payload == b"meanwhile"
-        assert set(logins) == {UNAVAILABLE}
+    with database.locked(users):
+        assert log_in_together(node) == {UNAVAILABLE}
         # Two of the pool, and two whose statement_timeout has not ended yet.
         assert int(database.sql(waiting)) <= 4
-        # The server ends the queries although the lock remains.
         wait_for(lambda: database.sql(waiting) == "0")
-    wait_for(lambda: login(node, "ada") == 0)
 
 
 def test_entries_and_brokers_behind_pgbouncer_run_their_own_queries(sluice, client, database, users):
@@ -250,29 +184,11 @@ def test_a_missing_table_raises_an_alarm_at_the_start(sluice, database):
     assert login(node, "ada") == UNAVAILABLE
 
 
-@pytest.mark.parametrize(
-    ("ssl", "code"),
-    [
-        ({"cacertfile": "ca"}, 0),
-        ({"cacertfile": "stranger"}, UNAVAILABLE),
-        ({}, UNAVAILABLE),
-        ({"verify": "verify_none"}, 0),
-    ],
-)
-def test_tls_verifies_the_server(sluice, database, certificates, ssl, code):
-    files = {key: str(certificates / f"{value}.pem") for key, value in ssl.items() if key == "cacertfile"}
-    entry = authenticator(database, "", ssl={"enable": True, **ssl, **files}, password_hash_algorithm={"name": "plain"})
+def test_tls_without_verification_still_encrypts(sluice, database):
+    ssl = {"enable": True, "verify": "verify_none"}
+    entry = authenticator(database, "", ssl=ssl, password_hash_algorithm={"name": "plain"})
     entry["query"] = "SELECT 'pw' AS password FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl"
-    assert login(sluice(config={"authentication": [entry]}, env=database.environment), "ada") == code
-
-
-def test_the_api_takes_a_password_and_a_certificate_as_text(sluice, database, users, certificates):
-    node = serve(sluice)
-    ssl = {"enable": True, "cacertfile": (certificates / "ca.pem").read_text()}
-    shown = node.api.post("authentication", authenticator(database, users, password=PASSWORD, ssl=ssl))
-    assert shown["password"] == "******"
-    node.api.put("authentication/password_based:postgresql", {**shown, "pool_size": 2}, 204)
-    assert [login(node, "ada"), login(node, "ada", "no")] == [0, BAD_PASSWORD]
+    assert login(sluice(config={"authentication": [entry]}, env=database.environment), "ada") == 0
 
 
 def test_the_import_keeps_the_keys(tmp_path):

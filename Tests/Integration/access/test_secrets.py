@@ -40,6 +40,7 @@ DATABASE = {"server": "127.0.0.1:1", "database": "d", "username": "u", "password
 DATABASE_USERS = {"mechanism": "password_based", "backend": "postgresql", **DATABASE}
 DATABASE_RULES = {"type": "postgresql", **DATABASE}
 DATABASE_SECRETS = {"authentication[].password", "authorization.sources[].password"}
+SENTINEL = {"redis_type": "sentinel", "servers": "127.0.0.1:1", "sentinel": "main", "cmd": "HMGET k password salt"}
 
 
 def test_there_are_keys_that_take_secrets():
@@ -54,6 +55,9 @@ def test_no_message_about_a_wrong_configuration_shows_a_secret(tmp_path, literal
         tree = {"authentication": [{"mechanism": "jwt"}]} if path.startswith("authentication") else {}
         if path in DATABASE_SECRETS:
             tree = {"authentication": [dict(DATABASE_USERS)], "authorization": {"sources": [dict(DATABASE_RULES)]}}
+        if path.endswith("[].sentinel_password"):
+            tree = {"authentication": [{"mechanism": "password_based", "backend": "redis", **SENTINEL}]}
+            tree["authorization"] = {"sources": [{"type": "redis", **SENTINEL}]}
         put(tree, path, CANARY if literal else "${env:CANARY}")
         put(tree, path.rsplit(".", 1)[0] + ".no_such_key", 1)
         file.write_text(json.dumps(tree))

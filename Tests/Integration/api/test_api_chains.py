@@ -91,7 +91,7 @@ def test_entries_of_the_configuration_are_read_only(sluice):
 @pytest.mark.parametrize(
     ("path", "body", "status", "text"),
     [
-        ("authentication", {"mechanism": "password_based", "backend": "mysql"}, 400, "backend"),
+        ("authentication", {"mechanism": "password_based", "backend": "mongodb"}, 400, "backend"),
         ("authentication", {**JWT, "secrett": "x"}, 400, 'did you mean "secret"'),
         ("authentication", {**JWT, "secret": "******"}, 400, "send the secret"),
         ("authentication", {**BUILT_IN, "bootstrap_file": "users.csv"}, 400, "import_users"),

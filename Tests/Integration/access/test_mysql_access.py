@@ -1,0 +1,180 @@
+"""Users and access rules in MySQL. test_databases.py has what all databases share."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from support.access import BUILT_IN, suback
+from support.access_databases import (
+    BAD_PASSWORD,
+    DIGEST,
+    NOT_AUTHORIZED,
+    PLAIN,
+    UNAVAILABLE,
+    MySQLStore,
+    alarm_text,
+    login,
+    running,
+)
+from support.api import serve
+from support.cluster import alarms
+from support.mysql import MariaDB, MySQL
+from support.processes import PASSWORD
+from support.waiting import wait_for
+
+PATH = "authentication/password_based:mysql"
+
+
+@pytest.fixture(scope="module", params=[MariaDB, pytest.param(MySQL, marks=pytest.mark.soak)])
+def store(request):
+    with running(MySQLStore, server_type=request.param) as started:
+        yield started
+
+
+@pytest.fixture
+def node(sluice, store):
+    """`node.use(query)` replaces its authenticator, whose hashes are plain passwords."""
+    started = serve(sluice)
+
+    def entry(query, **keys):
+        return store.authenticator(query=query, **{"password": PASSWORD, "password_hash_algorithm": PLAIN, **keys})
+
+    started.api.post("authentication", entry("SELECT 'none' AS password"))
+    started.entry = entry
+    started.use = lambda query, **keys: started.api.put(PATH, entry(query, **keys), 204)
+    started.is_healthy = lambda: started.api.get(f"{PATH}/status")["status"] == "connected"
+    return started
+
+
+def accepted(node, *names):
+    codes = {name: login(node, name) for name in names}
+    assert set(codes.values()) <= {0, BAD_PASSWORD} and node.is_healthy(), (codes, node.output)
+    return [name for name in names if codes[name] == 0]
+
+
+def test_a_login_needs_the_exact_name_whatever_the_column_is(node, store):
+    for column, stored, others in [
+        ("varchar(50)", "alice", ["Alice", "alice ", "álice", "ali\u200bce"]),
+        ("char(50) CHARACTER SET utf8mb3", "张三a", ["张三A", "😀"]),
+        ("varchar(50) CHARACTER SET latin1", "älice", ["Älice", "alice", "😀", "张"]),
+        ("varbinary(50)", "älice", ["Älice"]),
+        ("int", "0", ["abc", "", "00", "0x", " 0", "0.0", "😀", "9" * 400]),
+        ("bigint", "7", ["7x", "07", "7.0", "+7", "7e0"]),
+    ]:
+        table = store.table(f"name {column} PRIMARY KEY, password text", [(stored, "pw")])
+        node.use(f"SELECT password FROM {table} WHERE name = ${{username}} LIMIT 1")
+        assert accepted(node, *others, stored, *others) == [stored], column
+    node.wait_for_output(r'username \\"Alice.*only its collation matches')
+
+
+def test_the_exact_comparison_uses_the_index(node, store):
+    def rows_read():
+        lines = store.server.sql("SHOW GLOBAL STATUS LIKE 'Handler_read%next'").splitlines()
+        return sum(int(line.split()[1]) for line in lines)
+
+    for column in ("varchar(50)", "int"):
+        table = store.table(f"name {column} PRIMARY KEY, password text", [(str(n), "pw") for n in range(5000)])
+        node.use(f"SELECT password FROM {table} WHERE name = ${{username}}")
+        before = rows_read()
+        assert login(node, "4999") == 0
+        assert rows_read() - before < 2500
+
+
+def test_other_comparisons_follow_the_collation_with_a_warning(node, store):
+    table = store.table("name varchar(50), password text", [("alice", "pw")])
+    node.use(f"SELECT password FROM {table} WHERE name = ${{username}}", exact_names=False)
+    assert accepted(node, "alice", "Alice") == ["alice", "Alice"]
+    assert "may grant more than intended" not in node.output
+    node.use(f"SELECT password FROM {table} WHERE name IN (${{username}})")
+    assert accepted(node, "alice", "Alice") == ["alice", "Alice"]
+    node.wait_for_output(r"compare it as column = \$\{username\}.*may grant more than intended")
+
+
+def test_exact_names_never_lift_a_restriction(node, sluice, client, store):
+    users = store.table("name varchar(50), password text", [("alice", "pw"), ("bob", "pw")])
+    blocked = store.table("name varchar(50)", [("BOB",)])
+    node.use(f"""SELECT password FROM {users} u WHERE ${{username}} = u.`name`
+        AND NOT EXISTS (SELECT 1 FROM {blocked} b WHERE b.name = ${{username}})""")
+    assert accepted(node, "alice", "Alice", "bob") == ["alice"]
+
+    rows = [(1, "ALICE", "deny", "a/secret"), (2, "alice", "allow", "a/#"), (3, "Alice", "allow", "b")]
+    rules = store.table("n int, name varchar(50), permission text, topic text", [*rows, (4, "$all", "allow", "c")])
+    query = f"""SELECT permission, 'all' AS action, topic FROM {rules}
+        WHERE (name = '$all' OR name = ${{username}}) ORDER BY n"""
+    alice = client(store.start(sluice, source=store.source(query=query)), version=5, username="alice")
+    assert suback(alice, "a/secret", "a/1", "b", "c") == [NOT_AUTHORIZED, 0, NOT_AUTHORIZED, 0]
+
+
+def test_quotes_and_comments_are_read_as_mysql_reads_them(node, store):
+    table = store.table("`user's name` varchar(50), password text", [("alice", "pw")])
+    for condition in [
+        "`user's name` = '${username}'",
+        '`user\'s name`="${username}";',
+        "'it\\'s ?' = \"it's ?\" AND 'a''b\\\\' <> '' AND `user's name` = ${username}",
+        "/* it's ${clientid}? */ `user's name` # it's\n = -- ${clientid}'s\n ${username} AND 2--1",
+    ]:
+        node.use(f"SELECT password FROM {table} WHERE {condition}")
+        assert accepted(node, "alice", "Alice", "' OR 1 #") == ["alice"], condition
+    for condition, text in [
+        ("name LIKE '%${username}%'", "is inside a string; join the parts, as in CONCAT"),
+        ('name = "a\\"${username}"', "is inside a string"),
+        ("name = ?", "? has no value"),
+        ("name = 'a", "a quote is not closed"),
+        ("name = ${topic}", "is not a valid placeholder"),
+    ]:
+        reply = node.api.request("PUT", PATH, node.entry(f"SELECT password FROM t WHERE {condition}"))
+        assert reply.status == 400 and text in reply.value["message"], reply.text
+
+
+def test_columns_may_have_any_case_and_type(sluice, client, store):
+    rows = [("ada", DIGEST, "pepper", -1), ("root", DIGEST, "pepper", 1), ("admin", DIGEST, "pepper", 2)]
+    users = store.table("name text, PASSWORD_HASH blob, Salt varbinary(20), level int", rows)
+    query = f"SELECT PASSWORD_HASH, Salt, level AS IS_SUPERUSER FROM {users} WHERE name = ${{username}}"
+    rules = store.table(
+        "Permission enum('allow', 'deny'), ACTION text, Topic text, QoS set('0', '1', '2'), Retain bit(1)",
+        [("allow", "all", "t", "0,2", 0)],
+    )
+    source = store.source(query=f"SELECT * FROM {rules}", prepare_statement={})
+    node = store.start(sluice, store.authenticator(query=query), source)
+    codes = [suback(client(node, version=5, username=row[0], password="pw"), "t", qos=1) for row in rows]
+    assert codes == [[NOT_AUTHORIZED], [1], [1]]
+    assert suback(client(node, version=5, username="ada", password="pw"), "t", qos=2) == [2]
+
+
+def test_a_value_that_the_query_cannot_take_raises_no_alarm_and_opens_nothing(node, sluice, client, store):
+    table = store.table("name varchar(50) CHARACTER SET latin1, password text", [("alice", "pw")])
+    node.use(f"SELECT password FROM {table} WHERE name = ${{username}} AND password = ${{password}}")
+    passwords = [b"pw\0", b"\xff\xfe", b"PW", b"p" * 65_000]
+    assert {login(node, "alice", password) for password in passwords} == {BAD_PASSWORD}
+    assert accepted(node, "alice", "😀") == ["alice"]
+    query = f"SELECT 'deny' AS permission, 'all' AS action, 't' AS topic FROM {table} WHERE name = ${{username}}"
+    other = store.start(sluice, source=store.source(query=query), no_match="allow")
+    assert suback(client(other, version=5, username="bob"), "t") == [0]
+    assert suback(client(other, version=5, username="😀"), "t") == [NOT_AUTHORIZED]
+    assert "authorizer failed" not in other.output
+
+
+def test_a_faulty_query_or_row_denies_with_its_cause(node, store):
+    node.api.post("authentication", BUILT_IN)
+    for query, text in [
+        ("SELECT password FROM absent", "'mqtt.absent' doesn't exist"),
+        ("SELECT 'pw' AS secret FROM DUAL WHERE false", "has no column password_hash or password"),
+    ]:
+        node.use(query)
+        wait_for(lambda text=text: text in alarm_text(node))
+        assert login(node, "ada") == UNAVAILABLE
+    table = store.table("name text, level bigint unsigned", [("ada", 1), ("bob", 0)])
+    node.use(f"SELECT 'pw' AS password, level - 1 AS is_superuser FROM {table} WHERE name = ${{username}}")
+    assert [login(node, "bob"), login(node, "ada")] == [UNAVAILABLE, 0]
+    wait_for(lambda: "out of range" in alarm_text(node))
+
+
+def test_a_limit_of_one_connection_serves_all_logins_and_rules(sluice, client, store):
+    keys = {"username": store.limited_user(1), "query_timeout": "30s"}
+    users = store.authenticator(query="SELECT 'pw' AS password, SLEEP(0.02)", password_hash_algorithm=PLAIN, **keys)
+    node = store.start(sluice, users, store.rules([("ada", "all", "t", None, None)], **keys)[1])
+    with ThreadPoolExecutor(24) as pool:
+        assert set(pool.map(lambda _: login(node, "ada"), range(24))) == {0}
+    assert suback(client(node, version=5, username="ada", password="pw"), "t") == [0]
+    assert alarms(node) == []
+    node.wait_for_output("another connection to MySQL; access queries are queued")
