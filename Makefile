@@ -220,8 +220,8 @@ bench-api: build ## measure the REST API with 15,000 clients connected, and bulk
 	python3 Benchmarks/api-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-logins
-bench-logins: build $(VENV)/ready ## measure logins against PostgreSQL, also while it hangs
-	$(PYTHON) Benchmarks/login-bench.py
+bench-logins: build $(VENV)/ready ## measure logins against each database, also while it hangs (BENCH_ARGS=mysql)
+	$(PYTHON) Benchmarks/login-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-archive
 bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows, beside DuckDB
@@ -264,9 +264,10 @@ bench-state: build $(VENV)/ready load-tools ## measure a tumbling average of 100
 	$(PYTHON) Benchmarks/state.py
 
 .PHONY: bench-servers
-bench-servers: build $(VENV)/ready load-tools ## measure the actions for databases, Kafka and MQTT, each beside its reference (ROWS="mysql redis influxdb")
+bench-servers: build $(VENV)/ready load-tools ## measure the actions for databases, Kafka and MQTT, each beside its reference, and logins (ROWS="mysql redis influxdb")
 	@scripts/setup.sh test
 	$(PYTHON) Benchmarks/servers.py $(ROWS)
+	$(if $(ROWS),,$(PYTHON) Benchmarks/login-bench.py)
 
 # One seed, or the first and the last.
 SEEDS ?= $(TEST_SEEDS)

@@ -139,7 +139,7 @@ def test_tls_verifies_the_server(sluice, store, certificates):
     settings, ports = [ca, stranger, {}, {"verify": "verify_none"}], [free_port() for _ in range(4)]
     listeners = {
         f"l{port}": {"bind": f"127.0.0.1:{port}", "authentication": [entry | store.tls_keys(ssl)]}
-        for port, ssl in zip(ports, settings)
+        for port, ssl in zip(ports, settings, strict=True)
     }
     node = sluice(config={"listeners": {"tcp": listeners}}, env=store.server.environment)
     assert [connack(port, username="ada", password="pw") for port in ports] == [0, UNAVAILABLE, UNAVAILABLE, 0]
