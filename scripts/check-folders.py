@@ -81,6 +81,7 @@ LAYERS = {
         "DiskLog",
         "Webhook",
         "Server",
+        "SQL",
         "PostgreSQL",
         "MySQL",
         "Redis",

@@ -78,12 +78,12 @@ enum PostgreSQLErrors {
         // Text is too long. If no value is, it may be a column's default.
         case "22001":
             let limit = error.description.firstMatch(of: /\((\d+)\)/).flatMap { Int($0.1) } ?? 0
-            let hasLong = rows.contains { PostgreSQLRenderer.values($0.headers).contains { $0?.count ?? 0 > limit } }
+            let hasLong = rows.contains { SQLRenderer.values($0.headers).contains { $0?.count ?? 0 > limit } }
             return hasLong ? .likelyRow : .likelyServer
         // No partition takes the row.
         case "23514" where error.constraint == nil: return .likelyServer
         case "23502":
-            let hasNull = rows.contains { PostgreSQLRenderer.values($0.headers).contains { $0 == nil } }
+            let hasNull = rows.contains { SQLRenderer.values($0.headers).contains { $0 == nil } }
             return hasNull && error.column.map(statement.tokens.mayFill(column:)) ?? true ? .likelyRow : .likelyServer
         default: return dataClasses.contains(group) ? .likelyRow : .likelyServer
         }
@@ -96,48 +96,8 @@ enum PostgreSQLErrors {
             if state.hasPrefix("23") || namingStates.contains(state) { return error.description }
             if unknownNameStates.contains(state) { return RowWords(rows).masking(error.description[...]) }
         }
-        var message = error.description[...]
-        var ending = ""
-        if let quote = message.firstIndex(where: "\"«»„“".contains) {
-            message = message[..<quote]
-            ending = "…"
-        }
-        return RowWords(rows).masking(message) + ending
+        return RowWords(rows).maskingQuotation(in: error.description, quotes: "\"«»„“")
     }
-}
-
-/// The words of some rows' values, which a function may have copied into its message.
-private struct RowWords {
-    private var words: Set<[UInt8]> = []
-    /// Some scripts have no spaces between words, so such a value can be part of a longer word.
-    private var hasOnlyASCII = true
-
-    init(_ rows: ArraySlice<RowFrame>) {
-        for case let value? in rows.flatMap({ PostgreSQLRenderer.values($0.headers) }) {
-            for word in value.split(whereSeparator: { !Self.isWordByte($0) }) { words.insert(Self.folded(word)) }
-            hasOnlyASCII = hasOnlyASCII && value.allSatisfy { $0 < 0x80 }
-        }
-    }
-
-    /// Words with digits are masked too, since the server writes numbers and times in its own way.
-    func masking(_ message: Substring) -> String {
-        var output: [UInt8] = []
-        var rest = Array(message.utf8)[...]
-        while let first = rest.first {
-            let word = rest.prefix(while: Self.isWordByte)
-            let isValue =
-                words.contains(Self.folded(word)) || word.contains { Self.isDigit($0) || $0 >= 0x80 && !hasOnlyASCII }
-            output += word.isEmpty ? [first] : isValue ? Array("…".utf8) : Array(word)
-            rest = rest.dropFirst(max(1, word.count))
-        }
-        return String(decoding: output, as: UTF8.self)
-    }
-
-    private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
-    private static func isWordByte(_ byte: UInt8) -> Bool {
-        byte >= 0x80 || isDigit(byte) || (0x61...0x7A).contains(byte | 0x20)
-    }
-    private static func folded(_ word: some Sequence<UInt8>) -> [UInt8] { word.map { $0 < 0x80 ? $0 | 0x20 : $0 } }
 }
 
 extension PostgreSQLError {

@@ -20,32 +20,14 @@ struct PostgreSQLSinkType: SinkType {
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
 
     func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
-        guard let node = action.values[Fields.parameters].node(Fields.sql) else { return [] }
-        func problem(_ mistake: SQLTemplate.Mistake, _ severity: ConfigProblem.Severity) -> ConfigProblem {
-            let place = node.place(of: mistake.span)
-            return ConfigProblem(
-                .badValue, mistake.message, severity: severity, hint: mistake.hint, in: node.source, at: place.start,
-                length: place.length)
-        }
-        do throws(SQLTemplate.Mistake) {
+        SQLMistake.problems(in: action.values[Fields.parameters].node(Fields.sql)) { () throws(SQLMistake) in
             let statement = try SQLTemplate(sql(action), extensions: action.extensions)
-            return Self.timeWarning(statement, sql(action)).map { [problem($0, .warning)] } ?? []
-        } catch {
-            return [problem(error, .error)]
+            return .timeOfWriting(
+                at: statement.tokens.insertedTime, of: sql(action), parameters: statement.parameters,
+                hint:
+                    "use the message's time, to_timestamp(${timestamp}::bigint / 1000.0), or statement_timestamp() if "
+                    + "the time of writing is intended")
         }
-    }
-
-    /// With the delivery id or the message's id, a key can recognize the row whatever its time is.
-    private static func timeWarning(_ statement: SQLTemplate, _ text: String) -> SQLTemplate.Mistake? {
-        guard let span = statement.tokens.insertedTime,
-            !statement.parameters.contains(where: { $0.contains("delivery_id") || $0 == "${id}" })
-        else { return nil }
-        let written = String(decoding: Array(text.utf8)[span], as: UTF8.self)
-        return SQLTemplate.Mistake(
-            message: "\(written) is the time of writing: a queued row gets a late time, and a row that is sent again "
-                + "after a crash gets another, so a key with it does not prevent a duplicate",
-            hint: "use the message's time, to_timestamp(${timestamp}::bigint / 1000.0), or statement_timestamp() if "
-                + "the time of writing is intended", span: span)
     }
 
     func fileProblems(_ action: SinkConfiguration) -> [ConfigProblem] {
@@ -83,19 +65,22 @@ struct PostgreSQLSinkType: SinkType {
         let server = PostgreSQLServer(
             hosts: connector[Fields.server], database: connector[Fields.database], username: connector[Fields.username],
             password: connector[Fields.password], tls: ClientTLSSettings(connector: connector))
-        let renderer = try PostgreSQLRenderer(
-            sql(action), url: maskedURL(action) ?? "", RecordTemplates(action, password: server.password))
+        let statement: SQLTemplate
+        do { statement = try SQLTemplate(sql(action), extensions: action.extensions) } catch {
+            throw SinkFailure(error.message)
+        }
+        let renderer = try SQLRenderer(
+            sql: statement.sql, statement.parameters.map { SQLRenderer.Source(text: $0) }, marking: .strings,
+            url: maskedURL(action) ?? "", RecordTemplates(action, password: server.password))
         let hosts = server.hosts.map(\.description).joined(separator: ",")
         var definition = SinkDefinition(
             action, environment, type: name, renderer: renderer,
             origin: "postgresql://\(hosts)/\(server.database)",
             connectTimeout: connector[Fields.connectTimeout]
         ) { poller, timeouts, logger in
-            PostgreSQLWriter(server, renderer.statement, timeouts, poller, logger)
+            PostgreSQLWriter(server, statement, timeouts, poller, logger)
         }
-        definition.worker.reportsUnaffectedRows = !action.values[Fields.allowUnaffected]
-        // Without an order, no row has to wait behind one that is locked.
-        if !definition.worker.order.isOrdered { definition.worker.stream = { $0.id.low } }
+        SQLFields.configure(&definition.worker, for: action)
         return definition
     }
 
@@ -127,8 +112,5 @@ private enum PostgreSQLFields {
         "sql", .nonEmptyString, .required, hotReload: true, doc: "One statement; placeholders become its parameters.")
     static let parameters = Field(
         group: "parameters", FieldSet("parameters", [sql]), hotReload: true, doc: "The statement.")
-    static let allowUnaffected = Field(
-        "allow_unaffected", .bool, default: false, hotReload: true,
-        doc: "Raises no alarm when the statement affects no row for many rows.")
-    static let action = ServerFields.action("pgsql", [parameters, allowUnaffected])
+    static let action = ServerFields.action("pgsql", [parameters, SQLFields.allowUnaffected])
 }

@@ -1,6 +1,6 @@
 import Buffers
 
-/// Which of a row's parameters are strings, so that a `json` parameter can tell `"42"` from `42`. It is the row's body, with one
+/// Which of a row's parameters are strings, so that a writer can tell `"42"` from `42`. It is the row's body, with one
 /// bit for each parameter from the lowest on, and missing bits are 0. Version 0.3 writes no body and ignores one. This is a
 /// stored format.
 struct StringMarks {

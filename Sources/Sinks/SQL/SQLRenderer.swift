@@ -4,41 +4,59 @@ import RowQueue
 import RuleEngine
 
 /// Renders a row into the statement's parameters, as ``RecordFields``. Objects and arrays become JSON, and missing values NULL.
-/// ``ParameterEncoder`` adapts them to the parameters' types.
-final class PostgreSQLRenderer: RecordRenderer {
+/// The writer adapts them to the server's types, with the help of ``StringMarks``.
+final class SQLRenderer: RecordRenderer {
+    /// The template of one parameter.
+    struct Source {
+        let text: String
+        /// It was inside an SQL string, so it is text whatever its value is, and may have more than one placeholder.
+        var isQuoted = false
+    }
+
+    /// Which values get a mark.
+    enum Marking {
+        /// Those that are not JSON text.
+        case strings
+        /// Also JSON that is held in a string. So the others are numbers, booleans, objects and arrays.
+        case allText
+    }
+
     private struct Parameter: Sendable {
         let template: Template
         /// The value without its filter, which tells whether it is missing; nil if it never is.
         let value: Template?
+        let isQuoted: Bool
         /// The payload as a whole is JSON text for a `json` parameter, like the output of a filter.
         var isPayload = false
         /// The rule's output, if the placeholder names one as a whole.
         var output: String?
     }
 
-    let statement: SQLTemplate
     let templates: RecordTemplates
     let showsDeliveryID: Bool
     let rowStorage = RowStorage.copy
+    private let sql: String
+    private let marking: Marking
     private let url: String
     private let parameters: [Parameter]
 
-    init(_ text: String, url: String, _ templates: RecordTemplates) throws(SinkFailure) {
-        do { statement = try SQLTemplate(text, extensions: templates.extensions) } catch {
-            throw SinkFailure(error.message)
-        }
+    init(sql: String, _ sources: [Source], marking: Marking, url: String, _ templates: RecordTemplates)
+        throws(SinkFailure)
+    {
         var templates = templates
-        parameters = try statement.parameters.map { written throws(SinkFailure) in
-            let template = try templates.compile(written)
-            guard let placeholder = template.placeholders.first, placeholder.kind == .value else {
-                return Parameter(template: template, value: nil)
-            }
+        parameters = try sources.map { source throws(SinkFailure) in
+            let template = try templates.compile(source.text)
+            guard let placeholder = template.placeholders.first, placeholder.kind == .value,
+                placeholder.span.count == source.text.utf8.count
+            else { return Parameter(template: template, value: nil, isQuoted: source.isQuoted) }
             let bare = Template.compile("${\(placeholder.path.joined(separator: "."))}")
             return Parameter(
                 template: template, value: template.isSingleValue ? template : placeholder.hasDefault ? nil : bare,
-                isPayload: placeholder.path == ["payload"],
+                isQuoted: source.isQuoted, isPayload: placeholder.path == ["payload"],
                 output: placeholder.path.count == 1 ? placeholder.path[0] : nil)
         }
+        self.sql = sql
+        self.marking = marking
         self.url = url
         self.templates = templates
         showsDeliveryID = templates.placeholders.contains { $0.kind == .meta }
@@ -63,7 +81,7 @@ final class PostgreSQLRenderer: RecordRenderer {
         return parts
     }
 
-    /// - Returns: whether the value is a string, and not JSON text.
+    /// - Returns: whether the value gets a mark.
     @inline(__always)
     private func append(
         _ parameter: Parameter, of row: Value, _ use: RuleUse, to output: OutputBuffer, _ context: TemplateContext
@@ -88,6 +106,10 @@ final class PostgreSQLRenderer: RecordRenderer {
                 try context.arena.appendJSON(value, to: output, undefinedAs: .null)
             }
         }
+        if marking == .allText {
+            guard let value, parameter.value === parameter.template else { return true }
+            return parameter.isQuoted || value.isText || value.isUndefined
+        }
         guard let value, value.isText, parameter.value === parameter.template, !parameter.isPayload else {
             return false
         }
@@ -98,7 +120,7 @@ final class PostgreSQLRenderer: RecordRenderer {
 
     func record(target: Bytes, headers: Bytes, body: Bytes) -> KeyValuePairs<String, StoredValue> {
         [
-            "sql": .string(Array(statement.sql.utf8)),
+            "sql": .string(Array(sql.utf8)),
             "parameters": .array(Self.values(headers).map(StoredValue.init(field:))),
         ]
     }
@@ -107,7 +129,7 @@ final class PostgreSQLRenderer: RecordRenderer {
         let values = Self.values(headers).map { $0.map { String(decoding: $0, as: UTF8.self) } ?? "NULL" }
         return RequestPreview(
             method: "EXECUTE", url: url, headers: values.enumerated().map { ("$\($0 + 1)", $1) },
-            body: Array(statement.sql.utf8))
+            body: Array(sql.utf8))
     }
 
     static func values(_ bytes: Bytes) -> [Bytes?] {
