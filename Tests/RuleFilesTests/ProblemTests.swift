@@ -70,7 +70,7 @@ struct RuleFileProblemTests {
                 "r1.yaml:19:15: error REF001: the action \"http:a3\" is not defined; did you mean \"http:a1\"?",
                 "r1.yaml:19:26: error REF001: there is no action type \"htpp\"; did you mean \"http:a1\"?",
                 "r1.yaml:19:37: error KEY003: an action reference has the form \"type:name\", such as \"http:name\"",
-                "r1.yaml:19:46: error KEY002: an action needs one of the keys use, function, webhook, http, timescale, pgsql, redis, influxdb, kafka, kafka_producer, mqtt, file, archive, republish, console; did you mean \"function\"?",
+                "r1.yaml:19:46: error KEY002: an action needs one of the keys use, function, webhook, http, timescale, pgsql, mysql, redis, influxdb, kafka, kafka_producer, mqtt, file, archive, republish, console; did you mean \"function\"?",
                 "r1.yaml:19:77: error KEY003: the functions are republish and console; did you mean \"console\"?",
                 "r1.yaml:19:98: error KEY001: rules.r.actions needs the key \"topic\"; it takes a string",
                 "r1.yaml:19:99: error KEY002: unknown key \"topics\" in rules.r.actions; did you mean \"topic\"?",

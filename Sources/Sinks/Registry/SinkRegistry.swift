@@ -3,6 +3,7 @@ package enum SinkRegistry {
     package static let all: [any SinkType] = [
         WebhookSinkType(),
         PostgreSQLSinkType(),
+        MySQLSinkType(),
         RedisSinkType(),
         InfluxDBSinkType(),
         KafkaSinkType(),

@@ -9,7 +9,7 @@ protocol ServerConnection: AnyObject {
     /// Drops the connection, and leaves the transfer with the results so far. A later transfer connects again.
     func close()
     var status: ConnectionStatus { get }
-    /// Whether it obeys ``Transfer/isTrial``.
+    /// Whether it obeys ``Transfer/isTrial``. A transfer may change that.
     var canRollBack: Bool { get }
     /// See ``Sink/idleState``.
     var idleState: QueueHealth.Connection? { get }

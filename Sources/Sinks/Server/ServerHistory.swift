@@ -6,10 +6,9 @@ final class ServerHistory {
     var evidence = RefusalEvidence()
     var limits: TransferLimits
     /// See ``ServerConnection/canRollBack``.
-    let canRollBack: Bool
+    var canRollBack = false
 
-    init(_ settings: WorkerSettings, timeout: Duration, canRollBack: Bool) {
-        self.canRollBack = canRollBack
+    init(_ settings: WorkerSettings, timeout: Duration) {
         targets = RefusedTargets(settings)
         limits = TransferLimits(settings, timeout: timeout)
     }

@@ -30,7 +30,7 @@ final class ServerSink: Sink {
         _ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts,
         _ settings: WorkerSettings
     ) {
-        history = ServerHistory(settings, timeout: timeouts.answer, canRollBack: connection.canRollBack)
+        history = ServerHistory(settings, timeout: timeouts.answer)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts
@@ -103,6 +103,7 @@ final class ServerSink: Sink {
         } else if error == nil {
             history.limits.noteAnswer(after: MonotonicClock.nanoseconds - ended.startedAt)
         }
+        history.canRollBack = connection.canRollBack
         switch jobs[0] {
         case .probe(let completion):
             jobs.removeFirst()

@@ -1,0 +1,152 @@
+import Buffers
+import Dispatcher
+import MySQL
+
+/// An action's connection, with its settings and with what is known of its table. It is dropped after a thrown error, so that the
+/// server rolls back. Confined to the worker's thread.
+final class MySQLDatabase {
+    /// What an action's connections have in common. Times are milliseconds.
+    struct Settings: Sendable {
+        let server: MySQLServer
+        let statement: MySQLTemplate
+        let connectTimeout: Int64
+        /// After it the sink abandons a statement.
+        let answerTimeout: Int64
+        /// Begins the statements and commits, so that a later connection finds them in the server's process list.
+        let marker = "/* sluice \(String(UInt64.random(in: 0...UInt64.max), radix: 36)) */ "
+    }
+
+    enum Result {
+        case stored(isUnaffected: Bool)
+        /// Of several rows, some may be unaffected or changed.
+        case unclear
+        case refused(MySQLRefusal)
+    }
+
+    /// The milliseconds after which an unused connection is closed. After twice as many the server does that, which frees the
+    /// locks of a node that has vanished in a transaction.
+    static let idleTimeout: Int64 = 30_000
+    /// The seconds for which a row waits for a lock, before the rows of other order keys go ahead.
+    private static let rowLockWait: Int64 = 1
+    /// The milliseconds after which the catalog is read again, since tables are altered.
+    private static let knowledgeLifetime: Int64 = 2000
+
+    let session: MySQLSession
+    /// For a statement or its parameters, without the packet's header.
+    let maxPacketBytes: Int
+    private(set) var table = MySQLTable()
+    private let settings: Settings
+    /// Milliseconds.
+    private let tableLockWait: Int64
+    private let statementLimit: Int64
+    private var tableExpiry = Int64.min
+    /// A trigger writes to a table without transactions.
+    private var hasFailedRollback = false
+    /// By the number of rows.
+    private var statements: [Int: String] = [:]
+
+    init(_ settings: Settings, keepsWaiting: @escaping MySQLSession.WaitHandler) throws(MySQLError) {
+        self.settings = settings
+        session = try MySQLSession(
+            settings.server, autocommit: false, deadline: MonotonicClock.milliseconds + settings.connectTimeout,
+            keepsWaiting: keepsWaiting)
+        maxPacketBytes = (session.variables["max_allowed_packet"].flatMap { Int($0) } ?? 4 << 20) - 64
+        // Both are a little less, so that the server's own message arrives first, and that of a lock before the other.
+        let limit = settings.answerTimeout * 9 / 10
+        let lockSeconds = max(1, settings.answerTimeout * 8 / 10_000)
+        statementLimit = Int64(session.limit("max_statement_time", atMost: Double(limit) / 1000) * 1000)
+        tableLockWait = Int64(session.limit("lock_wait_timeout", atMost: Double(lockSeconds))) * 1000
+        // Otherwise the server would store what it can of a value that does not fit. Notes could crowd out warnings.
+        let strictness = ["sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')", "sql_notes = 0"]
+        try session.setLimits(
+            statement: limit,
+            seconds: [
+                "lock_wait_timeout": lockSeconds, "innodb_lock_wait_timeout": Self.rowLockWait,
+                "wait_timeout": 2 * Self.idleTimeout / 1000,
+            ], others: session.variables["sql_mode"] == nil ? [] : strictness)
+        try checkWritable()
+        try checkEarlierConnections()
+        session.deadline = .max
+    }
+
+    /// Checks the statement and the server, unless that was done a moment ago.
+    func refresh(atOnce: Bool) throws(MySQLError) {
+        guard atOnce || MonotonicClock.milliseconds >= tableExpiry else { return }
+        _ = try session.prepare(sql(rows: 1), anew: true)
+        try checkWritable()
+        table = try MySQLTable(of: settings.statement.shape, session)
+        if hasFailedRollback { table.canRollBack = false }
+        tableExpiry = MonotonicClock.milliseconds + Self.knowledgeLifetime
+    }
+
+    /// Runs one statement in the open transaction.
+    /// - Throws: errors that concern no row.
+    func execute(_ rows: Range<Int>, of job: MySQLJob) throws(MySQLError) -> Result {
+        let statement = try session.prepare(sql(rows: rows.count))
+        let start = MonotonicClock.milliseconds
+        let outcome: MySQLStatement.Outcome
+        do { outcome = try statement.execute(job.values, job.parameters(of: rows)) } catch {
+            return .refused(try refusal(error, after: MonotonicClock.milliseconds - start))
+        }
+        let shape = settings.statement.shape
+        if outcome.warningCount > 0 {
+            let warnings = try session.warnings()
+            if let loss = warnings.first(where: { !$0.isNote && $0.error.isLossOfData }) {
+                return .refused(.warning(loss.error, isUndone: table.canRollBack))
+            }
+            if shape.ignores, rows.count > 1, warnings.count < outcome.warningCount { return .unclear }
+        }
+        // An upsert or a REPLACE counts 1 or 2 for each row, also if nothing changes.
+        guard shape.table != nil, let count = outcome.affectedRows, count < rows.count else {
+            return .stored(isUnaffected: false)
+        }
+        return count == 0 ? .stored(isUnaffected: true) : .unclear
+    }
+
+    func commit() throws(MySQLError) { try session.run(settings.marker + "COMMIT") }
+
+    func rollBack() throws(MySQLError) {
+        try session.run("ROLLBACK")
+        guard session.warningCount > 0, try session.warnings().contains(where: \.error.isIncompleteRollback) else {
+            return
+        }
+        hasFailedRollback = true
+        table.canRollBack = false
+    }
+
+    private func sql(rows: Int) -> String {
+        if let known = statements[rows] { return known }
+        let sql = settings.marker + settings.statement.sql(rows: rows)
+        statements[rows] = sql
+        return sql
+    }
+
+    /// A locked row and a locked table give the same error, but after different times.
+    private func refusal(_ error: MySQLError, after milliseconds: Int64) throws(MySQLError) -> MySQLRefusal {
+        if error.isLockTimeout, milliseconds < tableLockWait - 100 { return .locked(error) }
+        // One row may exceed the limit each time. That says something about it only if no lock can have taken so long.
+        guard error.isLasting || error.isStatementTimeout && statementLimit > tableLockWait else { throw error }
+        return .error(error)
+    }
+
+    /// The server would let an administrator write to a primary that has been demoted.
+    private func checkWritable() throws(MySQLError) {
+        guard !settings.statement.shape.isQuery,
+            let mode = try session.runIfAllowed("SELECT @@read_only")?.first?.first,
+            mode != "0", mode != "OFF"
+        else { return }
+        throw MySQLError(.connection, "the server at \(settings.server.address) is read-only")
+    }
+
+    /// The server goes on with what a lost connection has asked for. Without its semi-synchronous replica a commit may wait for
+    /// ever, and each repetition would store the rows again and take another of its connections.
+    private func checkEarlierConnections() throws(MySQLError) {
+        // A process is its id, user, host, database, command, time, state and statement.
+        let processes = try session.runIfAllowed("SHOW PROCESSLIST") ?? []
+        guard let earlier = processes.first(where: { $0.count > 7 && $0[7].hasPrefix(settings.marker) }) else { return }
+        throw MySQLError(
+            .timeout,
+            "a statement or commit that was not answered in time still runs on the server, in process \(earlier[0]): "
+                + earlier[6])
+    }
+}

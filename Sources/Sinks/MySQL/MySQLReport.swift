@@ -1,0 +1,99 @@
+import Buffers
+import Dispatcher
+import MySQL
+import RowQueue
+
+/// What the sink's thread and its worker tell each other.
+///
+/// `@unchecked Sendable`: `monitor` guards the variables.
+final class MySQLReport: @unchecked Sendable {
+    enum End {
+        case finished
+        /// Of the row after the confirmed ones.
+        case refused(MySQLRefusal)
+        case failed(MySQLError, wasConnected: Bool)
+    }
+
+    struct State {
+        var status = ConnectionStatus(isConnected: false, progress: 0)
+        var table = MySQLTable()
+        /// For each committed row of the job, from the first on: whether it has affected nothing.
+        var confirmed: [Bool] = []
+        var end: End?
+    }
+
+    /// Set when a job has ended.
+    let signal: EventSignal
+    private let monitor = Monitor()
+    private var state = State()
+    private var job: MySQLJob?
+    private var isClosed = false
+
+    init() throws(SinkFailure) { signal = try EventSignal() }
+
+    // MARK: On the sink's thread
+
+    var status: ConnectionStatus { monitor.withLock { state.status } }
+
+    func submit(_ next: MySQLJob) {
+        monitor.withLock {
+            assert(job == nil && state.end == nil, "One job runs at a time.")
+            job = next
+            monitor.wakeOne()
+        }
+    }
+
+    /// Takes the job's results so far.
+    /// - Parameter closing: the worker sends nothing more, drops its connection and ends.
+    func collect(closing: Bool) -> State {
+        monitor.withLock {
+            defer {
+                state.confirmed = []
+                state.end = nil
+            }
+            if closing {
+                isClosed = true
+                monitor.wakeOne()
+            }
+            return state
+        }
+    }
+
+    // MARK: On the worker's thread
+
+    /// Nil after the milliseconds, or when it is closed.
+    func nextJob(within milliseconds: Int64) -> MySQLJob? {
+        let deadline = MonotonicClock.milliseconds + milliseconds
+        return monitor.withLock {
+            while job == nil, !isClosed, case let left = deadline - MonotonicClock.milliseconds, left > 0 {
+                monitor.wait(milliseconds: left)
+            }
+            return isClosed ? nil : job.take()
+        }
+    }
+
+    /// - Returns: whether the worker is to go on.
+    @discardableResult
+    func update(_ change: (inout State) -> Void = { _ in }) -> Bool {
+        monitor.withLock {
+            change(&state)
+            return !isClosed
+        }
+    }
+
+    /// The server has answered all earlier steps.
+    func beginStep(isCommit: Bool) throws(MySQLError) {
+        let goesOn = update {
+            $0.status.progress += 1
+            $0.status.lastProblem = isCommit ? "its commit is unanswered, as without its semi-synchronous replica" : nil
+        }
+        guard goesOn else { throw MySQLError(.connection, "the connection was closed") }
+    }
+
+    func confirm(_ unaffected: [Bool]) {
+        update {
+            $0.confirmed += unaffected
+            $0.status.lastProblem = nil
+        }
+    }
+}

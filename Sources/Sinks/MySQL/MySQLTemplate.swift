@@ -1,0 +1,115 @@
+/// A statement whose placeholders have become parameters, so that no value is ever SQL text. A string with placeholders becomes
+/// one parameter as a whole.
+struct MySQLTemplate: Sendable {
+    private static let escapes: [Character: String] = [
+        "0": "\0", "b": "\u{8}", "n": "\n", "r": "\r", "t": "\t", "Z": "\u{1A}", "%": "\\%", "_": "\\_",
+    ]
+
+    /// With a `?` for each parameter.
+    let sql: String
+    let shape: MySQLShape
+    private(set) var parameters: [SQLRenderer.Source] = []
+
+    init(_ template: String, extensions: Bool) throws(SQLMistake) {
+        var scanner = SQLScanner(
+            template, extensions: extensions, severalStatementsHint: "call a procedure, or write two actions",
+            token: Self.token)
+        var output: [UInt8] = []
+        var tokens: [MySQLShape.Token] = []
+        while let lexeme = try scanner.next() {
+            guard !scanner.hasEnded else { continue }
+            let start = output.count
+            if lexeme.kind == .space || lexeme.placeholders.isEmpty {
+                output += scanner.literal(lexeme.span)
+            } else {
+                parameters.append(try Self.parameter(lexeme, scanner))
+                output.append(UInt8(ascii: "?"))
+            }
+            guard lexeme.kind != .space else { continue }
+            let text = String(decoding: output[start...], as: UTF8.self)
+            tokens.append(MySQLShape.Token(written: text, source: lexeme.span, output: start..<output.count))
+        }
+        try SQLScanner.checkBounds(output, parameterCount: parameters.count)
+        sql = String(decoding: output, as: UTF8.self)
+        shape = try MySQLShape(tokens)
+    }
+
+    /// The statement for several rows, if its shape has a ``MySQLShape/tuple``.
+    func sql(rows: Int) -> String {
+        guard rows > 1, let tuple = shape.tuple else { return sql }
+        let bytes = Array(sql.utf8)
+        let further = repeatElement([UInt8(ascii: ",")] + bytes[tuple], count: rows - 1).joined()
+        return String(decoding: Array(bytes[..<tuple.upperBound]) + further + bytes[tuple.upperBound...], as: UTF8.self)
+    }
+
+    private static func parameter(_ lexeme: SQLScanner.Lexeme, _ scanner: SQLScanner) throws(SQLMistake)
+        -> SQLRenderer.Source
+    {
+        let span = lexeme.span
+        let written = scanner.written(lexeme.placeholders[0])
+        let neighbours = scanner.text[..<span.lowerBound].suffix(1) + scanner.text[span.upperBound...].prefix(1)
+        guard lexeme.kind != .other, !neighbours.contains(where: { isWordByte($0) }) else {
+            throw SQLMistake(
+                message: "\(written) is part of a name, a literal or a comment that the server runs, and only values "
+                    + "can be parameters",
+                hint: "put a text in quotes, as in 'device-\(written)'; for several tables, write an action for each",
+                span: lexeme.placeholders[0])
+        }
+        guard lexeme.kind == .string else { return SQLRenderer.Source(text: written) }
+        let quote = Character(Unicode.Scalar(scanner.text[span.lowerBound]))
+        var text = ""
+        var position = span.lowerBound + 1
+        for inner in lexeme.placeholders {
+            guard inner.upperBound < span.upperBound else {
+                throw SQLMistake(
+                    message: "a quote inside \(scanner.written(inner)) ends the SQL string around it",
+                    hint: "remove the quotes around the placeholder", span: inner)
+            }
+            text += unescaped(scanner.written(position..<inner.lowerBound), quote: quote) + scanner.written(inner)
+            position = inner.upperBound
+        }
+        text += unescaped(scanner.written(position..<span.upperBound - 1), quote: quote)
+        return SQLRenderer.Source(text: text, isQuoted: true)
+    }
+
+    /// [MySQL manual, "String Literals"]
+    private static func unescaped(_ text: String, quote: Character) -> String {
+        var result = ""
+        var rest = text.unicodeScalars.map(Character.init)[...]
+        while let first = rest.popFirst() {
+            guard first == quote || first == "\\", let second = rest.popFirst() else {
+                result.append(first)
+                continue
+            }
+            result += escapes[second] ?? String(second)
+        }
+        return result
+    }
+
+    private static func isWordByte(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "$") || SQLScanner.isWordByte(byte) }
+
+    /// By the default `sql_mode`. With `ANSI_QUOTES`, a name in double quotes passes as a string does. [MySQL manual, "Language
+    /// Structure"]
+    private static func token(_ text: [UInt8], at start: Int) -> (SQLScanner.Kind, end: Int) {
+        let rest = text[start...]
+        let closed = { (kind: SQLScanner.Kind, end: Int?) in (end == nil ? .unclosed : kind, end ?? text.count) }
+        if rest.first == UInt8(ascii: "#") || rest.starts(with: "--".utf8) && rest.dropFirst(2).first ?? 0 <= 0x20 {
+            return (.space, rest.firstIndex(of: 0x0A) ?? text.count)
+        }
+        if rest.starts(with: "/*".utf8) {
+            let isRun = rest.starts(with: "/*!".utf8) || rest.starts(with: "/*M!".utf8)
+            return closed(isRun ? .other : .space, rest.dropFirst(2).firstRange(of: "*/".utf8)?.upperBound)
+        }
+        if rest.starts(with: "${$}".utf8) { return (.other, start + 4) }
+        switch text[start] {
+        case UInt8(ascii: "'"), UInt8(ascii: "\""): return closed(.string, SQLScanner.quoteEnd(rest, hasEscapes: true))
+        case UInt8(ascii: "`"): return closed(.quotedName, SQLScanner.quoteEnd(rest, hasEscapes: false))
+        case UInt8(ascii: ";"): return (.semicolon, start + 1)
+        case UInt8(ascii: "?"): return (.parameter, start + 1)
+        case ...0x20: return (.space, start + 1)
+        default:
+            let end = rest.indices.first { !isWordByte(text[$0]) || text[$0...].starts(with: "${".utf8) }
+            return (.other, max(start + 1, end ?? text.count))
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import Buffers
+import Dispatcher
+import MySQL
+import RowQueue
+
+/// Hands each transfer to a ``MySQLWorker``, and gives it the results. Confined to the sink's thread.
+final class MySQLWriter: ServerConnection {
+    private let settings: MySQLDatabase.Settings
+    private let poller: SocketPoller
+    private var report: MySQLReport?
+    private var transfer: Transfer?
+    /// As the last transfer has found it.
+    private var table = MySQLTable()
+
+    init(_ server: MySQLServer, _ statement: MySQLTemplate, _ timeouts: ServerSink.Timeouts, _ poller: SocketPoller) {
+        settings = MySQLDatabase.Settings(
+            server: server, statement: statement, connectTimeout: Int64(timeouts.connect / .milliseconds(1)),
+            answerTimeout: Int64(timeouts.answer / .milliseconds(1)))
+        self.poller = poller
+    }
+
+    deinit { _ = report?.collect(closing: true) }
+
+    var canRollBack: Bool { table.canRollBack }
+    var status: ConnectionStatus { report?.status ?? ConnectionStatus(isConnected: false, progress: 0) }
+
+    func start(_ transfer: Transfer) {
+        if report == nil {
+            do { report = try MySQLWorker.start(settings) } catch { return transfer.end(.noConnection("\(error)")) }
+        }
+        guard let report else { return }
+        self.transfer = transfer
+        poller.watch(report.signal.descriptor) { [unowned self] in finish() }
+        report.submit(MySQLJob(transfer, width: settings.statement.parameters.count))
+    }
+
+    func close() {
+        poller.unwatch()
+        let state = report.take()?.collect(closing: true)
+        if let transfer = transfer.take(), let state { confirm(state.confirmed, of: transfer) }
+    }
+
+    private func finish() {
+        poller.unwatch()
+        report?.signal.clear()
+        guard let transfer = transfer.take(), let state = report?.collect(closing: false), let end = state.end else {
+            preconditionFailure("The worker signals the end of a job.")
+        }
+        table = state.table
+        confirm(state.confirmed, of: transfer)
+        switch end {
+        case .finished: transfer.end()
+        case .failed(let error, let wasConnected): transfer.end(MySQLErrors.judge(error, wasConnected: wasConnected))
+        case .refused(let refusal):
+            let row = state.confirmed.count
+            transfer.reject(row, MySQLErrors.judge(refusal, of: transfer.rows[row...row], table))
+            transfer.end()
+        }
+    }
+
+    private func confirm(_ unaffected: [Bool], of transfer: Transfer) {
+        for (row, isUnaffected) in unaffected.enumerated() {
+            if isUnaffected { transfer.confirm(row, as: .unaffected) } else { transfer.confirm(row) }
+        }
+    }
+}
