@@ -12,7 +12,9 @@ from support.servers import (
     InfluxDBTarget,
     KafkaTarget,
     MosquittoTarget,
+    MySQLTarget,
     PostgresTarget,
+    RealMySQLTarget,
     RedisTarget,
     SluiceTarget,
     wait_for_alarm,
@@ -20,7 +22,7 @@ from support.servers import (
 )
 from support.waiting import wait_for
 
-TARGETS = [PostgresTarget, RedisTarget, InfluxDBTarget, KafkaTarget, MosquittoTarget]
+TARGETS = [PostgresTarget, MySQLTarget, RedisTarget, InfluxDBTarget, KafkaTarget, MosquittoTarget]
 
 
 @pytest.fixture(params=TARGETS)
@@ -37,7 +39,9 @@ def wait_for_progress(publishers, more=200):
     wait_for(lambda: all(len(p.acknowledged) >= goal for p, goal in zip(publishers, goals, strict=True)), 60)
 
 
-@pytest.mark.parametrize("target", [*TARGETS, SluiceTarget], indirect=True)
+@pytest.mark.parametrize(
+    "target", [*TARGETS, SluiceTarget, pytest.param(RealMySQLTarget, marks=pytest.mark.soak)], indirect=True
+)
 def test_no_row_is_lost_when_the_server_and_then_the_sending_core_are_killed(cluster, target):
     nodes = cores(cluster, "n1", "n2", "n3", env=target.environment)
     nodes[0].write_rules("out.yaml", target.rules(buffer={"replicate": "always"})["out.yaml"])
@@ -67,7 +71,7 @@ def test_no_row_is_lost_when_the_server_and_then_the_sending_core_are_killed(clu
             publisher.end()
     expected = {publisher.client_id: list(range(publisher.next)) for publisher in publishers}
     target.wait_for(expected)
-    if target.type in ("pgsql", "influxdb"):
+    if target.type in ("pgsql", "mysql", "influxdb"):
         assert len(target.rows()) == sum(map(len, expected.values()))
 
 
@@ -139,5 +143,5 @@ def test_the_api_probes_creates_and_tests_an_action(sluice, target):
     assert node.ask("sinks show", sink)["requests"]["responses"] == {"ok": 2, "error": 0, "none": 0}
     assert api.role("viewer").get(f"connectors/{target.type}:c")[address] == connector[address]
     if "password" in connector:
-        assert api.get("connectors/pgsql:c")["password"] == MASK
-        assert api.error("PUT", "connectors/pgsql:c", moved | {"password": MASK})[0] == 400
+        assert api.get(f"connectors/{target.type}:c")["password"] == MASK
+        assert api.error("PUT", f"connectors/{target.type}:c", moved | {"password": MASK})[0] == 400

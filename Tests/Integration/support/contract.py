@@ -13,6 +13,7 @@ from support.kafka_mock import TOPIC_FORBIDDEN
 from support.kafka_scripted import INVALID_RECORD, ScriptedKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
+from support.mysql import MariaDB
 from support.postgres import Postgres
 from support.redis_server import Redis
 from support.servers import rule_file
@@ -99,6 +100,31 @@ class PostgreSQL(Subject):
                 IF value = '{POISON}' THEN RAISE 'cannot parse' USING ERRCODE = 'XX000'; END IF;
                 RETURN value; END $$""")
         self.action = self.server.keys | {"sql": "INSERT INTO flow (payload) VALUES (parse(${payload}))"}
+
+    def rows(self):
+        return self.server.sql("SELECT payload FROM flow ORDER BY arrival").splitlines()
+
+    def refuse_all(self):
+        self.server.sql("ALTER TABLE flow ALTER site DROP DEFAULT")
+
+    def repair(self):
+        self.server.sql("ALTER TABLE flow ALTER site SET DEFAULT 1")
+
+
+class MySQL(Subject):
+    type, error = "mysql", "'site'"
+    lacks = PostgreSQL.lacks
+
+    def __init__(self, closing):
+        super().__init__(closing)
+        self.server = MariaDB().start()
+        self.close, self.environment = self.server.close, self.server.environment
+        self.server.sql(f"""
+            CREATE TABLE flow (arrival serial, payload mediumtext, site int DEFAULT 1 NOT NULL);
+            DELIMITER //
+            CREATE TRIGGER parse BEFORE INSERT ON flow FOR EACH ROW IF NEW.payload = '{POISON}' THEN
+                SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1064, MESSAGE_TEXT = 'cannot parse'; END IF//""")
+        self.action = self.server.keys | {"sql": "INSERT INTO flow (payload) VALUES (${payload})"}
 
     def rows(self):
         return self.server.sql("SELECT payload FROM flow ORDER BY arrival").splitlines()
@@ -283,4 +309,4 @@ class Archive(File):
         return [row["payload"] for row in archive.published(archive.finished_rows(self.broker))]
 
 
-SUBJECTS = [Webhook, PostgreSQL, RedisLists, InfluxDB, Kafka, MQTT, File, DiskLog, Archive]
+SUBJECTS = [Webhook, PostgreSQL, MySQL, RedisLists, InfluxDB, Kafka, MQTT, File, DiskLog, Archive]

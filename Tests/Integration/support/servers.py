@@ -9,6 +9,7 @@ from support.influxdb import InfluxDB
 from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
+from support.mysql import MariaDB, MySQL
 from support.postgres import Postgres
 from support.redis_server import Redis
 from support.waiting import wait_for
@@ -111,6 +112,31 @@ class PostgresTarget(Target):
 
     def hung(self):
         return self.server.locked("flow")
+
+
+class MySQLTarget(Target):
+    type, program = "mysql", MariaDB
+
+    def __init__(self):
+        self.server = self.program().start()
+        self.server.sql("CREATE TABLE flow (arrival serial, client text, payload text, id varchar(64) UNIQUE)")
+        sql = "INSERT INTO flow (client, payload, id) VALUES (${clientid}, ${payload}, ${meta.delivery_id})"
+        self.action = self.server.keys | {"sql": sql + " ON DUPLICATE KEY UPDATE id = id"}
+        self.environment = self.server.environment
+
+    def rows(self):
+        lines = self.server.sql("SELECT client, payload, id FROM flow ORDER BY arrival").splitlines()
+        return [tuple(line.split("\t")) for line in lines]
+
+    def kill(self):
+        self.server.kill()
+
+    def hung(self):
+        return self.server.locked("flow")
+
+
+class RealMySQLTarget(MySQLTarget):
+    program = MySQL
 
 
 class InfluxDBTarget(Target):
