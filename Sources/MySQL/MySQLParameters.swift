@@ -39,6 +39,16 @@ package struct MySQLParameters: Sendable {
         return sum
     }
 
+    /// Notes the types of the values that are not NULL.
+    /// - Returns: false if one differs from the type that was noted at its position.
+    func noteTypes(of range: Range<Int>, in known: inout [UInt32?]) -> Bool {
+        for (position, entry) in zip(known.indices, entries[range]) where entry.type != MYSQL_TYPE_NULL.rawValue {
+            guard known[position] ?? entry.type == entry.type else { return false }
+            known[position] = entry.type
+        }
+        return true
+    }
+
     /// - Parameter binds: room for the range. They point into this value until `body` returns.
     func bind(_ range: Range<Int>, to binds: UnsafeMutablePointer<MYSQL_BIND>, during body: () -> Void) {
         let lengthOffset = MemoryLayout<MYSQL_BIND>.offset(of: \.buffer_length) ?? 0

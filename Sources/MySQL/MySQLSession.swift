@@ -103,6 +103,19 @@ package final class MySQLSession {
         }
     }
 
+    /// MySQL, unlike MariaDB, keeps a parameter's type from an earlier execution: after a number, it would read the text `007`
+    /// as 7. So the statement is prepared again when a type changes.
+    package func prepare(_ sql: String, for values: MySQLParameters, _ range: Range<Int>) throws(MySQLError)
+        -> MySQLStatement
+    {
+        var statement = try prepare(sql)
+        let isMariaDB = variables["max_statement_time"] != nil
+        while !isMariaDB, !values.noteTypes(of: range, in: &statement.parameterTypes) {
+            statement = try prepare(sql, anew: true)
+        }
+        return statement
+    }
+
     /// - Parameter anew: has the server check the statement even if it is prepared already.
     package func prepare(_ sql: String, anew: Bool = false) throws(MySQLError) -> MySQLStatement {
         if let index = statements.lastIndex(where: { $0.sql.utf8.count == sql.utf8.count && $0.sql == sql }) {

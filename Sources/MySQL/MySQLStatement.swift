@@ -1,6 +1,6 @@
 import CMariaDB
 
-/// A prepared statement of a ``MySQLSession``. It is valid until the session's next ``MySQLSession/prepare(_:)``.
+/// A prepared statement of a ``MySQLSession``. It is valid until the session's next `prepare`.
 package final class MySQLStatement {
     package struct Outcome {
         /// The rows that it has matched; nil if it has given a result instead.
@@ -17,6 +17,8 @@ package final class MySQLStatement {
     private(set) var isStale = false
     /// The last execution has failed only for that.
     private(set) var failedAsStale = false
+    /// Of the values that it has run with.
+    var parameterTypes: [UInt32?]
     private let handle: MySQLHandle
     private let pointer: UnsafeMutablePointer<MYSQL_STMT>
     private var binds: [MYSQL_BIND]
@@ -37,6 +39,7 @@ package final class MySQLStatement {
         self.pointer = pointer
         columns = Self.names(pointer.pointee.fields, count: mysql_stmt_field_count(pointer))
         binds = Array(repeating: MYSQL_BIND(), count: Int(mysql_stmt_param_count(pointer)))
+        parameterTypes = binds.map { _ in nil }
     }
 
     func close() { handle.close(pointer) }

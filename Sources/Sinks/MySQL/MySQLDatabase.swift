@@ -82,10 +82,11 @@ final class MySQLDatabase {
     /// Runs one statement in the open transaction.
     /// - Throws: errors that concern no row.
     func execute(_ rows: Range<Int>, of job: MySQLJob) throws(MySQLError) -> Result {
-        let statement = try session.prepare(sql(rows: rows.count))
+        let range = job.parameters(of: rows)
+        let statement = try session.prepare(sql(rows: rows.count), for: job.values, range)
         let start = MonotonicClock.milliseconds
         let outcome: MySQLStatement.Outcome
-        do { outcome = try statement.execute(job.values, job.parameters(of: rows)) } catch {
+        do { outcome = try statement.execute(job.values, range) } catch {
             return .refused(try refusal(error, after: MonotonicClock.milliseconds - start))
         }
         let shape = settings.statement.shape

@@ -178,6 +178,14 @@ def test_a_number_that_is_compared_with_text_changes_no_other_row(start):
     assert cases.sql("a", "SELECT j FROM @ ORDER BY name").split() == ["NULL", "true"]
 
 
+def test_a_value_keeps_its_type_after_one_of_another(start):
+    cases = start(a=("CREATE TABLE @ (arrival serial, v text)", "INSERT INTO @ (v) VALUES (${payload.v})"))
+    values = [5, "007", 1.5, 2**53 + 1]
+    for count, value in enumerate(values, 1):
+        cases.send("a", [json.dumps({"v": value})] * 2, success=2 * count)
+    assert cases.sql("a", "SELECT v FROM @ ORDER BY arrival").split()[::2] == list(map(str, values))
+
+
 def test_rows_without_effect_are_counted_and_raise_an_alarm(start):
     table = NUMBERS + "// INSERT INTO @ (n) VALUES (3), (40)"
     update = "UPDATE @ SET n = n WHERE n = ${payload}"
