@@ -2,6 +2,7 @@ package import ConfigSchema
 package import JSONTree
 import MySQL
 import PostgreSQL
+import Redis
 
 /// A kind of authenticator. To add one, write its file and name it in ``AuthenticatorSettings/types``.
 protocol AuthenticatorType: EntryType {
@@ -32,6 +33,7 @@ package struct AuthenticatorSettings: EntrySettings {
         HTTPAuthenticator.Options.self,
         DatabaseAuthenticator<PostgreSQLServer>.Options.self,
         DatabaseAuthenticator<MySQLServer>.Options.self,
+        DatabaseAuthenticator<RedisServer>.Options.self,
         ScramAuthenticator.Options.self,
         TokenAuthenticator.Options.self,
         CertificateAuthenticator.Options.self,

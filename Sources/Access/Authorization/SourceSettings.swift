@@ -2,6 +2,7 @@ package import ConfigSchema
 package import JSONTree
 import MySQL
 import PostgreSQL
+import Redis
 
 /// A kind of authorization source. To add one, write its file and name it in ``SourceSettings/types``.
 protocol SourceType: EntryType {
@@ -23,6 +24,7 @@ package struct SourceSettings: EntrySettings {
         HTTPAuthorizer.Options.self,
         DatabaseAuthorizer<PostgreSQLServer>.Options.self,
         DatabaseAuthorizer<MySQLServer>.Options.self,
+        DatabaseAuthorizer<RedisServer>.Options.self,
     ]
 
     let options: any SourceType

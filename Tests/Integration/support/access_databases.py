@@ -49,6 +49,9 @@ class Store:
     A rule allows, and is a user name, an action, a topic, a QoS and a retain flag.
     """
 
+    type: str
+    title: str
+
     def __init__(self, server):
         self.server = server
 
@@ -147,7 +150,7 @@ class RedisStore(Store):
         return {**super().tls_keys(ssl), "server": f"127.0.0.1:{self.server.tls_port}"}
 
 
-STORES = [PostgresStore, MySQLStore]
+STORES = [PostgresStore, MySQLStore, RedisStore]
 
 
 @contextlib.contextmanager
