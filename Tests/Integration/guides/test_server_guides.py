@@ -1,4 +1,4 @@
-"""The guides to PostgreSQL, Kafka and MQTT bridges do what they say."""
+"""The guides to databases, Kafka and MQTT bridges do what they say."""
 
 import json
 import re
@@ -6,12 +6,17 @@ import shlex
 import shutil
 import subprocess
 
+import yaml
+
 from support.broker import ROOT, clean_environment, run_sluice
 from support.certificates import server_context
+from support.influxdb import InfluxDB
 from support.kafka_gate import KafkaGate
 from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
+from support.mysql import MariaDB
 from support.postgres import Postgres
+from support.redis_server import Redis
 from support.servers import letters, wait_for_counters
 from support.waiting import wait_for
 
@@ -19,8 +24,11 @@ RETAIN_AS_PUBLISHED = 8
 EXPIRY = 0x02
 
 
-def blocks(page, language):
-    return re.findall(rf"```{language}\n(.*?)```", (ROOT / f"docs/guide/{page}.md").read_text(), re.S)
+def blocks(page, language, heading=None):
+    text = (ROOT / f"docs/guide/{page}.md").read_text()
+    if heading:
+        text = text.split(f"\n{heading}\n")[1].split("\n## ")[0]
+    return re.findall(rf"```{language}\n(.*?)```", text, re.S)
 
 
 def run(commands, broker):
@@ -35,19 +43,62 @@ def run(commands, broker):
     return outputs
 
 
+def database_example(heading, server, number=0):
+    return re.sub(r"127\.0\.0\.1:\d+", f"127.0.0.1:{server.port}", blocks("databases", "yaml", heading)[number])
+
+
+def store_first_rows(sluice, heading, server):
+    for statement in blocks("databases", "sql", heading):
+        server.sql(statement)
+    broker = sluice(rules={"readings.yaml": database_example(heading, server)}, env=server.environment)
+    assert "1 passed" in run(blocks("databases", "sh")[0], broker)[0]
+    return broker
+
+
+def shown_dead_letter(broker):
+    letters(broker, 1)
+    wait_for_counters(broker, "readings", success=1)
+    deliveries, letter = run(blocks("databases", "sh")[1], broker)
+    assert "delivered" in deliveries
+    return letter
+
+
 def test_postgresql(sluice, closing):
     server = closing(Postgres()).start()
-    server.sql(blocks("postgresql", "sql")[0])
-    broker = sluice(
-        rules={"r.yaml": blocks("postgresql", "yaml")[0].replace("5432", str(server.port))}, env=server.environment
-    )
-    publishing, inspecting = blocks("postgresql", "sh")
-    assert "1 passed" in run(publishing, broker)[0]
-    letters(broker, 1)
+    broker = store_first_rows(sluice, "## PostgreSQL", server)
+    assert 'invalid input syntax for type double precision: "warm"' in shown_dead_letter(broker)
     assert server.sql("SELECT device, temp, at > now() - interval '1 hour' FROM readings") == "oven|21.5|t"
-    deliveries, letter = run(inspecting, broker)
-    assert "delivered" in deliveries
-    assert 'invalid input syntax for type double precision: "warm"' in letter
+
+
+def test_mysql(sluice, closing):
+    server = closing(MariaDB()).start()
+    broker = store_first_rows(sluice, "## MySQL", server)
+    assert "Incorrect double value: 'warm'" in shown_dead_letter(broker)
+    assert server.sql("SELECT device, temp, at > NOW() - INTERVAL 1 HOUR FROM readings") == "oven\t21.5\t1"
+
+
+def test_redis(sluice, closing):
+    server = closing(Redis()).start()
+    broker = store_first_rows(sluice, "## Redis", server)
+    wait_for_counters(broker, "readings", success=2)
+    reader = closing(server.client())
+    assert reader.hget("device:oven", "temp") == b"warm"
+
+    broker = sluice(rules={"history.yaml": database_example("## Redis", server, 1)}, env=server.environment)
+    run(blocks("databases", "sh")[0].splitlines()[1], broker)
+    wait_for_counters(broker, "history", success=1)
+    # The same delivery, as after a crash.
+    (marker,) = reader.keys("seen:*")
+    script = yaml.safe_load(database_example("## Redis", server, 1))["rules"]["history"]["actions"][0]["redis"]
+    reader.eval(script["command_template"][1], 2, "history:oven", marker, "again")
+    assert reader.lrange("history:oven", 0, -1) == [b'{"temp": 21.5}']
+
+
+def test_influxdb(sluice, closing):
+    server = closing(InfluxDB()).start()
+    broker = store_first_rows(sluice, "## InfluxDB", server)
+    assert "field type conflict" in shown_dead_letter(broker)
+    assert [(point["tags"], point["fields"]) for point in server.points()] == [({"device": "oven"}, {"temp": 21.5})]
 
 
 def test_kafka(sluice, closing, certificates):
