@@ -2,8 +2,8 @@ import Buffers
 import RuleEngine
 
 /// The value of a field. InfluxDB fixes a field's type at its first point, so the template decides the type of a number, and
-/// never the number itself. Immutable.
-final class FieldValue: Sendable {
+/// never the number itself. Valid as long as its ``LineStorage``.
+struct FieldValue: BitwiseCopyable {
     /// What the template asks for.
     enum DeclaredType {
         /// A number is a float, a boolean a boolean, and all else a string.
@@ -11,8 +11,8 @@ final class FieldValue: Sendable {
         case integer, unsigned, string
     }
 
-    private enum Source {
-        case constant([UInt8])
+    private enum Source: BitwiseCopyable {
+        case constant(Bytes)
         case placeholder(LinePlaceholder)
         case text(LineText)
     }
@@ -21,11 +21,9 @@ final class FieldValue: Sendable {
     private static let maxExact = 1 << 53
 
     let type: DeclaredType
-    let span: Range<Int>
     private let source: Source
 
-    init(_ text: WriteSyntax.Text) throws(WriteSyntax.Mistake) {
-        span = text.span
+    init(_ text: WriteSyntax.Text, _ storage: LineStorage) throws(WriteSyntax.Mistake) {
         let pieces = text.isQuoted ? [] : text.pieces
         if pieces.count == 1, let literal = pieces[0].literal, let (value, type) = Self.constant(literal) {
             let output = OutputBuffer()
@@ -33,15 +31,15 @@ final class FieldValue: Sendable {
                 throw WriteSyntax.Mistake(error, at: text.span)
             }
             self.type = type
-            source = .constant(Array(output.bytes))
+            source = .constant(storage.keep(bytes: output.bytes))
         } else if pieces.count <= 2, let placeholder = pieces.first?.placeholder,
             let type = pieces.count == 1 ? .automatic : Self.type(suffix: pieces[1].literal ?? "")
         {
             self.type = type
-            source = .placeholder(placeholder)
+            source = .placeholder(LinePlaceholder(placeholder, storage))
         } else {
             type = .string
-            source = .text(try LineText(text, as: .string))
+            source = .text(try LineText(text, as: .string, storage))
         }
     }
 
@@ -56,7 +54,7 @@ final class FieldValue: Sendable {
         case .placeholder(let placeholder):
             do throws(EvaluationError) {
                 guard let value = try reader.value(of: placeholder, isTyped: true) else { return false }
-                try Self.append(value, as: type, to: output, in: reader.context.arena)
+                try Self.append(value, as: type, to: output, in: reader.arena)
             } catch { throw reader.context.failure(error, in: "\(placeholder.name) in write_syntax") }
         }
         return true
@@ -106,9 +104,7 @@ final class FieldValue: Sendable {
         case .boolean: try value.appendText(to: output)
         default:
             output.append(UInt8(ascii: "\""))
-            let mark = output.count
-            try LineText.append(textOf: value, to: output, in: arena)
-            try LineProtocol.escape(output, from: mark, as: .string, in: arena)
+            try LineText.append(escaping: value, to: output, in: arena)
             output.append(UInt8(ascii: "\""))
         }
     }

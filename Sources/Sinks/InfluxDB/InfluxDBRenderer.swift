@@ -4,19 +4,21 @@ import Dispatcher
 import RowQueue
 import RuleEngine
 
-/// Renders a row into its lines, each with its end and a time in nanoseconds. They are the row's body, and a stored format.
+/// Renders a row into its lines. They are the row's body, and a stored format.
 final class InfluxDBRenderer: RecordRenderer, NanosecondRenderer {
     let templates: RecordTemplates
     let showsDeliveryID: Bool
     let rowStorage = RowStorage.copy
-    private let points: [PointTemplate]
+    private let lines: WriteTemplate
+    private let isStrict: Bool
     private let url: String
     private let credentials: SecretString?
     private let lazyMask = LazyMask()
 
     /// - Parameter url: as it may be shown.
-    init(_ points: [PointTemplate], _ templates: RecordTemplates, _ server: InfluxDBServer, url: String) {
-        self.points = points
+    init(_ lines: WriteTemplate, _ templates: RecordTemplates, _ server: InfluxDBServer, url: String) {
+        self.lines = lines
+        isStrict = templates.policy == .strict
         self.templates = templates
         self.url = url
         credentials = server.authorization?.credentials
@@ -26,24 +28,11 @@ final class InfluxDBRenderer: RecordRenderer, NanosecondRenderer {
     /// A proxy's page may quote the header.
     var mask: SecretMask { lazyMask.value { templates.mask.adding(credentials.map { [$0.revealed] } ?? []) } }
 
-    /// Those without placeholders, which a reason may name.
-    var fieldKeys: Set<[UInt8]> {
-        Set(points.flatMap(\.fields).compactMap { $0.key.constant?.withUnsafeBytes(LineProtocol.unescaped) })
-    }
-
     func render(
         row: Value, at nanosecond: Int, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
-        let start = output.count
-        var reader = PlaceholderReader(row, context, isStrict: templates.policy == .strict)
-        for (index, point) in points.enumerated() {
-            guard try point.append(to: output, &reader, nanosecond: nanosecond) else {
-                throw context.failure(
-                    LineProtocol.failure("no field has a value"),
-                    in: points.count == 1 ? "write_syntax" : "point \(index + 1) of write_syntax")
-            }
-            guard output.count - start <= context.arena.limit else { throw .memoryLimit }
-        }
+        var reader = PlaceholderReader(row, context, isStrict: isStrict)
+        try lines.append(to: output, &reader, nanosecond: nanosecond)
         return RenderedParts()
     }
 

@@ -28,12 +28,13 @@ struct InfluxDBSinkType: SinkType {
                 length: place.length)
         }
         do throws(WriteSyntax.Mistake) {
-            let unsigned = try points(action).flatMap(\.fields).first { $0.value.type == .unsigned }
-            guard let unsigned, Connector.api(of: action.requiredConnector[Connector.parameters]) == .v1 else {
+            guard let unsigned = try lines(action).unsignedValue,
+                Connector.api(of: action.requiredConnector[Connector.parameters]) == .v1
+            else {
                 return []
             }
             let warning = WriteSyntax.Mistake(
-                "InfluxDB 1 refuses unsigned integers", hint: "use the suffix i", at: unsigned.value.span)
+                "InfluxDB 1 refuses unsigned integers", hint: "use the suffix i", at: unsigned)
             return [problem(warning, .warning)]
         } catch {
             return [problem(error, .error)]
@@ -58,25 +59,24 @@ struct InfluxDBSinkType: SinkType {
 
     func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         let server = try InfluxDBServer(action.requiredConnector)
-        let points: [PointTemplate]
-        do { points = try self.points(action) } catch { throw SinkFailure(error.message) }
+        let lines: WriteTemplate
+        do { lines = try self.lines(action) } catch { throw SinkFailure(error.message) }
         var templates = RecordTemplates(action, password: server.secret)
         _ = try templates.compile(action.values[Action.parameters][Action.writeSyntax])
-        let renderer = InfluxDBRenderer(points, templates, server, url: maskedURL(action) ?? "")
+        let renderer = InfluxDBRenderer(lines, templates, server, url: maskedURL(action) ?? "")
         return SinkDefinition(
             action, environment, type: name, renderer: renderer, origin: server.endpoint.origin,
             connectTimeout: action.requiredConnector[Connector.connectTimeout], thread: .http,
             usesTLS: server.endpoint.isSecure
         ) { context, timeouts in
             guard let loop = context.poller as? HTTPLoop else { preconditionFailure("It runs on the HTTP loop.") }
-            return InfluxDBWriter(server, timeouts, loop, fieldKeys: renderer.fieldKeys)
+            return InfluxDBWriter(server, timeouts, loop, fieldKeys: lines.fieldKeys)
         }
     }
 
-    private func points(_ action: SinkConfiguration) throws(WriteSyntax.Mistake) -> [PointTemplate] {
+    private func lines(_ action: SinkConfiguration) throws(WriteSyntax.Mistake) -> WriteTemplate {
         let parameters = action.values[Action.parameters]
-        let lines = try WriteSyntax.parse(parameters[Action.writeSyntax], extensions: action.extensions)
-        return try lines.map { line throws(WriteSyntax.Mistake) in try PointTemplate(line, parameters[Action.precision])
-        }
+        return try WriteTemplate(
+            parameters[Action.writeSyntax], parameters[Action.precision], extensions: action.extensions)
     }
 }

@@ -21,18 +21,66 @@ enum LineProtocol {
     static func escape(_ output: OutputBuffer, from mark: Int, as place: Place, in arena: Arena) throws(EvaluationError)
     {
         let text = Bytes(rebasing: output.bytes[mark...])
-        if place != .string { try checkWhole(name: text, place) }
+        guard place != .string else {
+            let copy = try arena.string(copying: text).bytes
+            output.truncate(to: mark)
+            return try append(string: copy, to: output)
+        }
+        try checkWhole(name: text, place)
         guard text.contains(where: isSpecial) else { return }
         guard PayloadEncoding.isUTF8(text) else { throw failure("the \(place.rawValue) is not UTF-8") }
         let copy = try arena.string(copying: text).bytes
         output.truncate(to: mark)
         for (index, byte) in copy.enumerated() {
             if isSpecial(byte) {
-                if place != .string { try check(byteAt: index, ofName: copy, place) }
-                if needsEscape(byte, place) { output.append(UInt8(ascii: "\\")) }
+                try check(byteAt: index, ofName: copy, place)
+                if isSeparator(byte), place != .measurement || byte != UInt8(ascii: "=") {
+                    output.append(UInt8(ascii: "\\"))
+                }
             }
             output.append(byte)
         }
+    }
+
+    /// Appends the inside of a string, eight bytes at a time, since it is often a whole payload.
+    static func append(string text: Bytes, to output: OutputBuffer) throws(EvaluationError) {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        /// The lowest set bit is in the first byte that is equal.
+        func matches(_ word: UInt64, _ character: Unicode.Scalar) -> UInt64 {
+            let difference = word ^ (ones &* UInt64(character.value))
+            return (difference &- ones) & ~difference & (ones << 7)
+        }
+        guard let source = text.baseAddress else { return }
+        // Each byte may get a backslash.
+        output.reserve(2 * text.count)
+        let target = output.writePointer
+        var read = 0
+        var written = 0
+        var allBits: UInt64 = 0
+        while read < text.count {
+            if text.count &- read >= 8 {
+                let word = source.loadUnaligned(fromByteOffset: read, as: UInt64.self)
+                target.storeBytes(of: word, toByteOffset: written, as: UInt64.self)
+                allBits |= word
+                let plain = (matches(word, "\"") | matches(word, "\\")).trailingZeroBitCount >> 3
+                read &+= plain
+                written &+= plain
+                if plain == 8 { continue }
+            }
+            let byte = source.load(fromByteOffset: read, as: UInt8.self)
+            if isQuoteOrBackslash(byte) {
+                target.storeBytes(of: UInt8(ascii: "\\"), toByteOffset: written, as: UInt8.self)
+                written &+= 1
+            }
+            target.storeBytes(of: byte, toByteOffset: written, as: UInt8.self)
+            allBits |= UInt64(byte)
+            read &+= 1
+            written &+= 1
+        }
+        guard allBits & (ones << 7) == 0 || PayloadEncoding.isUTF8(text) else {
+            throw failure("the string is not UTF-8")
+        }
+        output.advance(written)
     }
 
     /// A name as the server stores it.
@@ -56,15 +104,6 @@ enum LineProtocol {
     @inline(__always)
     private static func isSpecial(_ byte: UInt8) -> Bool {
         byte < 0x20 || byte >= 0x80 || isSeparator(byte) || isQuoteOrBackslash(byte)
-    }
-
-    @inline(__always)
-    private static func needsEscape(_ byte: UInt8, _ place: Place) -> Bool {
-        switch place {
-        case .string: isQuoteOrBackslash(byte)
-        case .measurement: isSeparator(byte) && byte != UInt8(ascii: "=")
-        case .tagKey, .tagValue, .fieldKey: isSeparator(byte)
-        }
     }
 
     private static func checkWhole(name: Bytes, _ place: Place) throws(EvaluationError) {

@@ -1,36 +1,39 @@
 import Buffers
 import RuleEngine
 
-/// One line of `write_syntax`. A tag or a field with a missing value is left out. Immutable.
-final class PointTemplate: Sendable {
-    let fields: [(key: LineText, value: FieldValue)]
+/// One line of `write_syntax`. A tag or a field with a missing value is left out. Valid as long as its ``LineStorage``.
+struct PointTemplate: BitwiseCopyable {
+    let fields: UnsafeBufferPointer<(key: LineText, value: FieldValue)>
     private let measurement: LineText
-    private let tags: [(key: LineText, value: LineText)]
+    private let tags: UnsafeBufferPointer<(key: LineText, value: LineText)>
     private let time: PointTime
     /// Whether a row may make two keys equal.
     private let hasVariableKeys: Bool
 
-    init(_ line: WriteSyntax.Line, _ precision: TimePrecision) throws(WriteSyntax.Mistake) {
-        measurement = try LineText(line.measurement, as: .measurement)
-        let tagKeys = try Self.keys(line.tags.map(\.key), as: .tagKey)
-        let fieldKeys = try Self.keys(line.fields.map(\.key), as: .fieldKey)
-        tags = try zip(tagKeys, line.tags).map { key, tag throws(WriteSyntax.Mistake) in
-            (key, try LineText(tag.value, as: .tagValue))
-        }
-        fields = try zip(fieldKeys, line.fields).map { key, field throws(WriteSyntax.Mistake) in
-            (key, try FieldValue(field.value))
-        }
-        time = try PointTime(line.timestamp, precision)
+    init(_ line: WriteSyntax.Line, _ precision: TimePrecision, _ storage: LineStorage) throws(WriteSyntax.Mistake) {
+        measurement = try LineText(line.measurement, as: .measurement, storage)
+        let tagKeys = try Self.keys(line.tags.map(\.key), as: .tagKey, storage)
+        let fieldKeys = try Self.keys(line.fields.map(\.key), as: .fieldKey, storage)
+        tags = storage.keep(
+            try zip(tagKeys, line.tags).map { key, tag throws(WriteSyntax.Mistake) in
+                (key: key, value: try LineText(tag.value, as: .tagValue, storage))
+            })
+        fields = storage.keep(
+            try zip(fieldKeys, line.fields).map { key, field throws(WriteSyntax.Mistake) in
+                (key: key, value: try FieldValue(field.value, storage))
+            })
+        time = try PointTime(line.timestamp, precision, storage)
         hasVariableKeys = [tagKeys, fieldKeys].contains { $0.count > 1 && $0.contains { $0.constant == nil } }
     }
 
-    private static func keys(_ texts: [WriteSyntax.Text], as place: LineProtocol.Place) throws(WriteSyntax.Mistake)
+    private static func keys(_ texts: [WriteSyntax.Text], as place: LineProtocol.Place, _ storage: LineStorage)
+        throws(WriteSyntax.Mistake)
         -> [LineText]
     {
         var seen: Set<[UInt8]> = []
         return try texts.map { text throws(WriteSyntax.Mistake) in
-            let key = try LineText(text, as: place)
-            if let name = key.constant, !seen.insert(name).inserted {
+            let key = try LineText(text, as: place, storage)
+            if let name = key.constant, !seen.insert(Array(name)).inserted {
                 throw WriteSyntax.Mistake(
                     "the line has this \(place.rawValue) twice", hint: "rename one", at: text.span)
             }
@@ -48,7 +51,7 @@ final class PointTemplate: Sendable {
             throw measurement.failure(LineProtocol.failure("the measurement has no value"), reader.context)
         }
         var keys = try WrittenKeys(
-            capacity: hasVariableKeys ? max(tags.count, fields.count) : 0, in: reader.context.arena)
+            capacity: hasVariableKeys ? max(tags.count, fields.count) : 0, in: reader.arena)
         for (key, value) in tags {
             try appendPair(after: UInt8(ascii: ","), key, to: output, &reader, &keys) {
                 reader throws(EvaluationError) in
@@ -62,7 +65,7 @@ final class PointTemplate: Sendable {
             try appendPair(after: separator, key, to: output, &reader, &keys) { reader throws(EvaluationError) in
                 try value.append(to: output, &reader)
             }
-            guard output.count - start <= reader.context.arena.limit else { throw .memoryLimit }
+            guard output.count - start <= reader.arena.limit else { throw .memoryLimit }
         }
         guard output.count > seriesEnd else { return false }
         output.append(UInt8(ascii: " "))

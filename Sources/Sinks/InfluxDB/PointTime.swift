@@ -15,8 +15,8 @@ enum TimePrecision: String, CaseIterable, Sendable {
 }
 
 /// The time of a point. Every line has one, so that a late or repeated write does not change it.
-struct PointTime: Sendable {
-    private enum Source {
+struct PointTime: BitwiseCopyable {
+    private enum Source: BitwiseCopyable {
         /// The rule's output `timestamp` as in EMQX, or else the message's time.
         case implicit
         case constant(Int)
@@ -29,13 +29,14 @@ struct PointTime: Sendable {
     private let source: Source
     private let precision: TimePrecision
 
-    init(_ text: WriteSyntax.Text?, _ precision: TimePrecision) throws(WriteSyntax.Mistake) {
+    init(_ text: WriteSyntax.Text?, _ precision: TimePrecision, _ storage: LineStorage) throws(WriteSyntax.Mistake) {
         self.precision = precision
         guard let text else {
             source = .implicit
             return
         }
-        if text.pieces.count == 1, let placeholder = text.pieces[0].placeholder {
+        if text.pieces.count == 1, let written = text.pieces[0].placeholder {
+            let placeholder = LinePlaceholder(written, storage)
             source = .placeholder(
                 placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .ms : precision)
         } else if text.pieces.count == 1, let time = text.pieces[0].literal.flatMap({ Int($0) }) {
@@ -54,23 +55,22 @@ struct PointTime: Sendable {
     /// Since 1970.
     /// - Parameter nanosecond: see ``NanosecondRenderer``.
     func nanoseconds(_ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError) -> Int {
-        let context = reader.context
         switch source {
         case .constant(let time): return time
         case .implicit:
             let value = reader.column("timestamp")
             if value.isUndefined || value.kind == .null { break }
-            if value.kind == .integer, value.integer == context.eventMilliseconds { break }
-            do { return try nanoseconds(value, .ms, context.arena) } catch {
-                throw context.failure(error, in: "the rule's output \"timestamp\"")
+            if value.kind == .integer, value.integer == reader.context.eventMilliseconds { break }
+            do { return try nanoseconds(value, .ms, reader.arena) } catch {
+                throw reader.context.failure(error, in: "the rule's output \"timestamp\"")
             }
         case .placeholder(let placeholder, let unit):
             do throws(EvaluationError) {
                 guard let value = try reader.value(of: placeholder, isTyped: true) else { break }
-                return try nanoseconds(value, unit, context.arena)
-            } catch { throw context.failure(error, in: "\(placeholder.name) in write_syntax") }
+                return try nanoseconds(value, unit, reader.arena)
+            } catch { throw reader.context.failure(error, in: "\(placeholder.name) in write_syntax") }
         }
-        return cut(try Self.nanoseconds(Int(context.eventMilliseconds), .ms, plus: nanosecond), of: .ms)
+        return cut(try Self.nanoseconds(Int(reader.context.eventMilliseconds), .ms, plus: nanosecond), of: .ms)
     }
 
     private func nanoseconds(_ value: Value, _ unit: TimePrecision, _ arena: Arena) throws(EvaluationError) -> Int {

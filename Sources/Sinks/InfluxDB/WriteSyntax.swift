@@ -20,9 +20,20 @@ struct WriteSyntax {
         }
     }
 
+    enum Piece {
+        case literal([UInt8])
+        /// As it is written.
+        case placeholder(String)
+
+        var placeholder: String? { if case .placeholder(let written) = self { written } else { nil } }
+        var literal: String? {
+            if case .literal(let bytes) = self { String(decoding: bytes, as: UTF8.self) } else { nil }
+        }
+    }
+
     /// A name or a value. No literal follows another.
     struct Text {
-        var pieces: [LineText.Piece] = []
+        var pieces: [Piece] = []
         var span: Range<Int>
         var isQuoted = false
     }
@@ -37,7 +48,6 @@ struct WriteSyntax {
     private static let form = "a line is measurement[,tag=value…] field=value[,field=value…] [timestamp]"
 
     private let bytes: [UInt8]
-    private let extensions: Bool
     /// By their first byte.
     private let placeholders: [Int: Range<Int>]
     private var position = 0
@@ -46,7 +56,7 @@ struct WriteSyntax {
     static func parse(_ text: String, extensions: Bool) throws(Mistake) -> [Line] {
         let spans = Template.compile(text, extensions: extensions).placeholders.map { ($0.span.lowerBound, $0.span) }
         var parser = WriteSyntax(
-            bytes: Array(text.utf8), extensions: extensions, placeholders: Dictionary(uniqueKeysWithValues: spans))
+            bytes: Array(text.utf8), placeholders: Dictionary(uniqueKeysWithValues: spans))
         var lines: [Line] = []
         parser.skip(" \t\r\n")
         repeat {
@@ -117,7 +127,7 @@ struct WriteSyntax {
         defer { text.span = text.span.lowerBound..<position }
         if let span = placeholders[position] {
             let written = String(decoding: bytes[span], as: UTF8.self)
-            text.pieces.append(.placeholder(LinePlaceholder(written, extensions: extensions)))
+            text.pieces.append(.placeholder(written))
             return position = span.upperBound
         }
         let isDollar = bytes[position...].starts(with: "${$}".utf8)

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import random
 import time
 
 import pytest
@@ -98,6 +99,8 @@ def test_a_value_is_stored_as_it_is_or_fails_its_row(start, client, influx, data
                 }[name]
             )
     texts = [*CARRIED, *NOT_IN_NAMES, '"', '",c="d', "", "\n#", "t", "21.5"]
+    chance = random.Random(1)
+    texts += ["".join(chance.choices('aaaa#]"\\ ,=\né', k=length)) for length in range(60)]
     send(broker, publisher, "text", [{"s": text} for text in texts])
     expected += [("text", {}, {"a": text, "b": f"<{text}>"}) for text in texts]
     assert [(p["measurement"], p["tags"], p["fields"]) for p in influx.points(database=database)] == expected
@@ -127,7 +130,7 @@ def test_the_template_decides_the_type_and_a_missing_value_is_left_out(start, cl
     refused = [21.5, "1,000", "NaN", True, 2**63, 1e18, ""]
     send(broker, publisher, "int", [{"v": v} for v in [21, 21.0, "21", "-3.0", 2**63 - 1, *refused]], failed=7)
     assert [found["v"] for found in fields("int")] == [21, 21, 21, -3, 2**63 - 1]
-    send(broker, publisher, "raw", [b"\xff", b"21"], failed=1)
+    send(broker, publisher, "raw", [b"\xff", b"long\xffenough", b"21"], failed=2)
     assert fields("raw") == [{"v": "21"}]
     some = [{"t": "", "a": 1, "b": None}, {"t": 5, "u": True, "b": 2, "k": "c"}, {"t": "x"}, b"not JSON"]
     send(broker, publisher, "some", some, failed=2)
@@ -152,7 +155,7 @@ def test_the_template_decides_the_type_and_a_missing_value_is_left_out(start, cl
     assert (second["tags"], second["fields"]) == ({"f": "1e-12"}, {"b": False})
     types = {s["name"]: dict(s["values"]) for s in influx.query("SHOW FIELD KEYS", database)}
     assert (types["float"], types["int"], types["l 1"]["d"]) == ({"v": "float"}, {"v": "integer"}, "float")
-    found = "\n".join(reasons(broker, 13))
+    found = "\n".join(reasons(broker, 14))
     for reason in ("cannot hold all digits", "has a fraction", "not a number", "not UTF-8", "no field has a value"):
         assert reason in found
 

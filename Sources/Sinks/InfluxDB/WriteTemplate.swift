@@ -1,0 +1,38 @@
+import Buffers
+import RuleEngine
+
+/// A compiled `write_syntax`.
+///
+/// `@unchecked Sendable`: it is immutable, and owns the storage that its points refer to.
+final class WriteTemplate: @unchecked Sendable {
+    /// The field keys without placeholders, which a reason may name.
+    let fieldKeys: Set<[UInt8]>
+    /// The place of the first value with the suffix `u`.
+    let unsignedValue: Range<Int>?
+    private let storage: LineStorage
+    private let points: UnsafeBufferPointer<PointTemplate>
+
+    init(_ text: String, _ precision: TimePrecision, extensions: Bool) throws(WriteSyntax.Mistake) {
+        let storage = LineStorage(extensions: extensions)
+        self.storage = storage
+        let lines = try WriteSyntax.parse(text, extensions: extensions)
+        points = storage.keep(
+            try lines.map { line throws(WriteSyntax.Mistake) in try PointTemplate(line, precision, storage) })
+        let fields = points.flatMap(\.fields)
+        fieldKeys = Set(fields.compactMap { $0.key.constant.map(LineProtocol.unescaped) })
+        unsignedValue = zip(fields, lines.flatMap(\.fields)).first { $0.0.value.type == .unsigned }?.1.value.span
+    }
+
+    /// Appends a row's lines, each with its end and a time in nanoseconds.
+    func append(to output: OutputBuffer, _ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError) {
+        let start = output.count
+        for index in points.indices {
+            guard try points[index].append(to: output, &reader, nanosecond: nanosecond) else {
+                throw reader.context.failure(
+                    LineProtocol.failure("no field has a value"),
+                    in: points.count == 1 ? "write_syntax" : "point \(index + 1) of write_syntax")
+            }
+            guard output.count - start <= reader.arena.limit else { throw .memoryLimit }
+        }
+    }
+}
