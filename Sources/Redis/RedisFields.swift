@@ -3,20 +3,26 @@ package import ConfigSchema
 /// The connection keys of an authenticator or an authorization source, and the `parameters` of a connector. [EMQX redis]
 package enum RedisFields {
     static let type = Field(
-        "redis_type", kindType, doc: "`sentinel` if that key is set, else `single`. Redis Cluster is not supported.")
+        "redis_type", kindType, doc: "`sentinel` if that key is set, else `single`. Redis Cluster is not supported."
+    ).with(.prominent)
     package static let server = Field(
         "server", FieldType<String>.scalar("a host or host:port") { text, _ in hosts(text)?.count == 1 ? text : nil },
-        doc: "For a single server: the host, and the port unless it is 6379.")
+        doc: "For a single server: the host, and the port unless it is 6379."
+    ).with(.plain, .destination, .prominent).only(when: type, is: "single")
     package static let servers = Field(
-        "servers", hostsType, doc: "For Sentinel: each sentinel's host:port, in a list or separated by commas.")
+        "servers", hostsType, doc: "For Sentinel: each sentinel's host:port, in a list or separated by commas."
+    ).with(.plain, .destination, .prominent).only(when: type, is: "sentinel")
     package static let sentinel = Field("sentinel", .nonEmptyString, doc: "For Sentinel: the name of the primary.")
+        .with(.plain, .destination, .prominent).only(when: type, is: "sentinel")
     package static let database = Field("database", .int(0...Int(Int32.max)), default: 0, doc: "The database's number.")
-    package static let username = Field("username", .string, doc: "The ACL user to log in as.")
+    package static let username = Field("username", .string, doc: "The ACL user to log in as.").with(.prominent)
     package static let password = Field("password", .secret, doc: "The user's or the server's password.")
     /// EMQX has these two after version 5.8.
-    static let sentinelUsername = Field("sentinel_username", .string, doc: "The sentinels' own ACL user.")
+    static let sentinelUsername = Field("sentinel_username", .string, doc: "The sentinels' own ACL user.").only(
+        when: type, is: "sentinel")
     package static let sentinelPassword = Field(
-        "sentinel_password", .secret, doc: "The sentinels' own password, if it is not `password`.")
+        "sentinel_password", .secret, doc: "The sentinels' own password, if it is not `password`."
+    ).only(when: type, is: "sentinel")
 
     package static let all: [any ConfigField] = [
         type, server, servers, sentinel, database, username, password, sentinelUsername, sentinelPassword,

@@ -58,12 +58,17 @@ extension AccessFailure {
 }
 
 extension JSONValue {
+    /// Of all types of entries.
+    private static let secretKeys = Set(
+        (AuthenticatorSettings.variants.map(\.fields) + SourceSettings.variants.map(\.fields))
+            .flatMap(\.fields).filter { $0.isSecret }.map { $0.name })
+
     /// An entry as the API shows it.
     init(showing node: YAMLNode) {
         self = JSONValue(node.withoutSecrets.json.bytes) ?? [:]
         let hidden = JSONValue.string(YAMLNode.hiddenText)
         // These take no placeholders, so a `${` in them is part of the secret.
-        for name in ["password", "sentinel_password", "secret"] where self[name] != nil { self[name] = hidden }
+        for name in Self.secretKeys where self[name] != nil { self[name] = hidden }
         if self["ssl"]?["keyfile"]?.string?.isPEM == true { self["ssl"]?["keyfile"] = hidden }
     }
 

@@ -9,7 +9,7 @@
 /// }
 /// let url = values[WebhookFields.url]          // String
 /// ```
-package struct Field<Value: Sendable>: ConfigField {
+package struct Field<Value: Sendable>: ConfigField, TraitHolder {
     package let name: String
     package let doc: String
     package let aliases: [String]
@@ -23,6 +23,8 @@ package struct Field<Value: Sendable>: ConfigField {
     package let isSecret: Bool
     package let takesNull: Bool
     package let shape: ValueShape
+    package var traits: FieldTraits
+    package private(set) var condition: FieldCondition?
     /// What an absent key means; nil for required ones.
     let fallback: Value?
     let readsWhenAbsent: Bool
@@ -70,9 +72,17 @@ package struct Field<Value: Sendable>: ConfigField {
         self.isSecret = type.isSecret
         self.takesNull = type.takesNull
         self.shape = type.shape
+        self.traits = type.traits
         self.fallback = fallback
         self.readsWhenAbsent = readsWhenAbsent
         readNode = { type.read($0, &$1) }
+    }
+
+    /// The same key, which a form offers only for these values of a choice beside it. Reading does not change.
+    package func only(when choice: some ConfigField, is values: String...) -> Field {
+        var field = self
+        field.condition = FieldCondition(key: choice.name, values: values, defaultValue: choice.defaultText)
+        return field
     }
 
     package func read(_ node: YAMLNode, _ context: inout ReadContext) -> (any Sendable)? {
@@ -103,8 +113,9 @@ extension Field where Value == ConfigValues {
 }
 
 /// A key of another broker that says nothing here, whatever its value.
-package struct IgnoredField: ConfigField {
+package struct IgnoredField: ConfigField, TraitHolder {
     package let name: String
+    package var traits: FieldTraits = []
     private let reason: String
 
     package init(_ name: String, because reason: String) {
@@ -123,6 +134,7 @@ package struct IgnoredField: ConfigField {
     package var isSecret: Bool { false }
     package var takesNull: Bool { true }
     package var shape: ValueShape { .any }
+    package var condition: FieldCondition? { nil }
 
     package func read(_ node: YAMLNode, _ context: inout ReadContext) -> (any Sendable)? {
         context.report(node.problem(.noEffect, "\(context.pathText) has no effect: \(reason)", severity: .info))
@@ -159,6 +171,8 @@ package struct UnsupportedField: ConfigField {
     package var isSecret: Bool { false }
     package var takesNull: Bool { false }
     package var shape: ValueShape { .any }
+    package var condition: FieldCondition? { nil }
+    package var traits: FieldTraits { [] }
 
     package func read(_ node: YAMLNode, _ context: inout ReadContext) -> (any Sendable)? {
         switch node.content {

@@ -14,6 +14,9 @@ package protocol ConfigField: Sendable {
     /// Whether the word `null` is a value of this key.
     var takesNull: Bool { get }
     var shape: ValueShape { get }
+    var traits: FieldTraits { get }
+    /// Nil if the key always applies.
+    var condition: FieldCondition? { get }
 
     /// The value; nil after a report.
     func read(_ node: YAMLNode, _ context: inout ReadContext) -> (any Sendable)?

@@ -1,5 +1,5 @@
 /// What a field takes: its name in messages and docs, how a node is read, how a value is shown.
-package struct FieldType<Value: Sendable>: Sendable {
+package struct FieldType<Value: Sendable>: Sendable, TraitHolder {
     /// `a duration such as 15s`: fits behind "expected".
     package let expectation: String
     /// Reports what is wrong and returns nil then.
@@ -14,6 +14,8 @@ package struct FieldType<Value: Sendable>: Sendable {
     package let takesNull: Bool
     /// The structure of the values, for the JSON Schema.
     package private(set) var shape = ValueShape.any
+    /// Those that every field of this type has.
+    package var traits: FieldTraits = []
 
     package init(
         _ expectation: String, nested: FieldSet? = nil, isSecret: Bool = false, takesNull: Bool = false,
@@ -66,7 +68,7 @@ package struct FieldType<Value: Sendable>: Sendable {
                 node.problem(
                     .outOfRange, "\(context.pathText) takes \(range)\(isSecret ? "" : ", not \(node.kindInWords)")"))
             return nil
-        }.shaped(shape)
+        }.shaped(shape).with(traits)
     }
 }
 

@@ -29,7 +29,8 @@ extension FieldType where Value == Limit<Int> {
             if text == "infinity" { return .infinity }
             guard case .int(let value) = scalar, let number = Int(exactly: value) else { return nil }
             return number == 0 && zeroMeansInfinity ? .infinity : .at(number)
-        }.limited("an integer from \(range.lowerBound), or infinity") { $0.finite.map(range.contains) ?? true }
+        }.limited("an integer from \(range.lowerBound), or infinity") { $0.finite.map(range.contains) ?? true }.with(
+            .plain)
     }
 }
 

@@ -35,7 +35,7 @@ extension FieldType where Value == String {
         FieldType(type.expectation, takesNull: type.takesNull, show: type.show) { node, context in
             if node.text.flatMap(URLText.withoutPassword) != nil { context.tellLiteralSecret(node) }
             return type.read(node, &context)
-        }.shaped(type.shape)
+        }.shaped(type.shape).with(.url)
     }
 }
 

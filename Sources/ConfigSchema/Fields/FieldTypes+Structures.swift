@@ -14,7 +14,7 @@ extension FieldType {
                 if let value { values.append(value) }
             }
             return context.errorCount == before ? values : nil
-        }.shaped(.list(element.shape))
+        }.shaped(.list(element.shape)).with(element.traits)
     }
 
     /// Free names, each with a value of one type, in file order.

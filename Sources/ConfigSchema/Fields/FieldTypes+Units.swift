@@ -5,14 +5,14 @@ extension FieldType where Value == Duration {
     package static func duration(_ range: ClosedRange<Duration>) -> FieldType {
         FieldType.scalar("a duration such as 500ms, 15s, 10m, 2h or 7d", show: Units.show) { text, _ in
             Units.duration(text)
-        }.limited(to: range)
+        }.limited(to: range).with(.plain)
     }
 
     /// A duration, or a bare number of seconds, for keys where EMQX takes only that.
     package static func durationOrSeconds(_ range: ClosedRange<Duration>) -> FieldType {
         FieldType.scalar("a duration such as 15s or 10m, or a number of seconds", show: Units.show) { text, _ in
             Units.duration(Int(text) == nil ? text : text + "s")
-        }.limited(to: range)
+        }.limited(to: range).with(.plain)
     }
 
     private func limited(to range: ClosedRange<Duration>) -> FieldType {
@@ -29,14 +29,14 @@ extension FieldType where Value == Limit<Duration> {
             show: { $0.finite.map(Units.show) ?? "infinity" }
         ) { text, _ in
             text == "infinity" ? .infinity : Units.duration(text).map { .at($0) }
-        }
+        }.with(.plain)
     }
 
     /// A duration, or `word` for none; EMQX writes `disabled` there.
     package static func durationOr(_ word: String) -> FieldType {
         .scalar("a duration such as 15s, or \(word)", show: { $0.finite.map(Units.show) ?? word }) { text, _ in
             text == word ? .infinity : Units.duration(text).map { .at($0) }
-        }
+        }.with(.plain)
     }
 }
 
@@ -66,7 +66,7 @@ extension FieldType where Value == ByteSize {
 
     package static func byteSize(_ range: ClosedRange<ByteSize>) -> FieldType {
         FieldType.scalar("a size such as 64KB, 256MB or 1GB") { text, _ in Units.byteSize(text) }
-            .limited("a size from \(range.lowerBound) to \(range.upperBound)") { range.contains($0) }
+            .limited("a size from \(range.lowerBound) to \(range.upperBound)") { range.contains($0) }.with(.plain)
     }
 }
 
@@ -77,7 +77,7 @@ extension FieldType where Value == Limit<ByteSize> {
         ) { text, _ in
             if text == "infinity" { return .infinity }
             return Units.byteSize(text).map { $0.bytes == 0 && zeroMeansInfinity ? .infinity : .at($0) }
-        }
+        }.with(.plain)
     }
 }
 
@@ -112,7 +112,7 @@ extension FieldType where Value == Limit<Rate> {
     package static var rate: FieldType {
         .scalar("a rate such as 1000/s, or infinity", show: { $0.finite.map { "\($0)" } ?? "infinity" }) { text, _ in
             text == "infinity" ? .infinity : Units.rate(text).map { .at($0) }
-        }
+        }.with(.plain)
     }
 }
 
@@ -124,7 +124,7 @@ extension FieldType where Value == Limit<Rate> {
             show: { $0.finite.map { "\(ByteSize(bytes: $0.count))/\($0.perText)" } ?? "infinity" }
         ) { text, _ in
             text == "infinity" ? .infinity : Units.byteRate(text).map { .at($0) }
-        }
+        }.with(.plain)
     }
 
     /// The same type, in which an amount without `/…` is per second. [EMQX emqx_limiter_schema:to_rate]

@@ -20,6 +20,18 @@ package indirect enum ValueShape: Sendable {
         var names: Set<String> = []
         return .object(FieldSet(name, fields.filter { names.insert($0.name).inserted }))
     }
+
+    /// What the value, or an item of its list, may be. None of them is a list or has alternatives.
+    package var alternatives: [ValueShape] {
+        switch self {
+        case .list(let item): item.alternatives
+        case .anyOf(let shapes): shapes.flatMap(\.alternatives)
+        default: [self]
+        }
+    }
+
+    /// Those of the ``alternatives`` that have declared keys.
+    package var mappings: [FieldSet] { alternatives.compactMap { if case .object(let set) = $0 { set } else { nil } } }
 }
 
 extension Field where Value == YAMLNode? {

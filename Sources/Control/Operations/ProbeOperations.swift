@@ -4,7 +4,8 @@ import RowQueue
 import RuleFiles
 import Sinks
 
-/// Tests a draft of a connector, an action or a source. Nothing is stored, and no row is sent. [EMQX: connectors_probe, actions_probe]
+/// Tests a draft of a connector, an action, a source, or the inline action that is first in a rule. Nothing is stored,
+/// and no row is sent. [EMQX: connectors_probe, actions_probe]
 package enum ProbeOperations {
     package struct Draft: ControlMessage {
         package var key: ObjectKey
@@ -46,13 +47,16 @@ package enum ProbeOperations {
         -> [RuleObjectDocument]
     {
         var document = draft.key.document(draft.definition)
-        document.value = try RuleSecrets.restored(draft.definition, from: stored[document.id]?.value)
+        document.value = try RuleSecrets.restored(document, from: stored[document.id])
+        if document.kind == .rule, let named = document.actionItems.first.flatMap({ NamedAction($0, name: "probe") }) {
+            document = named.connector ?? named.action
+        }
         document.value["enable"] = nil
         // The probe must not take over the session of the running action.
         document.value["clientid"] = nil
         guard document.kind != .connector else { return [document] + action(probing: document) }
         guard let name = document.value["connector"]?.string else { return [document] }
-        guard var connector = stored[ObjectKey(kind: .connector, type: draft.key.type, name: name).id] else {
+        guard var connector = stored[ObjectKey(kind: .connector, type: document.type, name: name).id] else {
             throw ControlError(.rejected, "the API has no connector \(document.type):\(name)")
         }
         connector.value["enable"] = nil

@@ -43,7 +43,7 @@ package struct ObjectRecord: ControlMessage {
         (kind, type, name) = (entry.document.kind, entry.document.type, entry.document.name)
         id = String(entry.document.id.drop { $0 != ":" }.dropFirst())
         (origin, revision) = (entry.origin, entry.revision)
-        definition = RuleSecrets.masked(entry.document.value)
+        definition = entry.document.maskedValue
     }
 }
 
@@ -161,8 +161,8 @@ package enum RuleObjectOperations {
         let stored = request.name.flatMap {
             APIRuleSet(plane.rules.editor.catalog).documents[ObjectKey(kind: .webhook, name: $0).id]
         }
-        var draft = RuleObjectDocument(
-            .webhook, name: "test", value: try RuleSecrets.restored(request.definition, from: stored?.value))
+        var draft = RuleObjectDocument(.webhook, name: "test", value: request.definition)
+        draft.value = try RuleSecrets.restored(draft, from: stored)
         draft.value["enable"] = nil
         guard let action = try plane.rules.editor.compile(drafts: [draft]).actions.first else {
             throw ControlError(.rejected, "the webhook has no URL")

@@ -54,7 +54,7 @@ struct APIRuleSet {
         }
         let previous = try editable(document.id)
         var document = document
-        document.value = try RuleSecrets.restored(document.value, from: previous?.value)
+        document.value = try RuleSecrets.restored(document, from: previous)
         documents[document.id] = document
     }
 
@@ -77,7 +77,7 @@ struct APIRuleSet {
     var exported: RuleFileContent? {
         let masked = documents.values.map { document in
             var document = document
-            document.value = RuleSecrets.masked(document.value)
+            document.value = document.maskedValue
             return document
         }
         return masked.isEmpty ? nil : Self.file("api.yaml", masked)

@@ -38,7 +38,7 @@ struct DraftPreview {
 
     private mutating func run() throws(ControlError) {
         var shown = document
-        shown.value = RuleSecrets.masked(document.value)
+        shown.value = document.maskedValue
         restoreSecrets()
         let (statement, draft) = document.kind == .rule ? try compileRule() : compileWebhook()
         let validations = rules.definitions.validations
@@ -49,7 +49,7 @@ struct DraftPreview {
 
     private mutating func restoreSecrets() {
         let stored = rules.editor.catalog.entries[document.id].flatMap { $0.origin == nil ? $0.document : nil }
-        do { document.value = try RuleSecrets.restored(document.value, from: stored?.value) } catch {
+        do { document.value = try RuleSecrets.restored(document, from: stored) } catch {
             result.problems.append(error.message)
         }
     }

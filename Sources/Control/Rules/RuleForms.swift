@@ -1,13 +1,25 @@
 import ConfigSchema
 package import JSONTree
 import RuleFiles
+import Sinks
 
 /// The declared keys of actions, connectors and short forms, from which the dashboard generates its forms.
 package enum RuleForms {
     /// By ``RuleFileSchema/forms``' names. A key has `name`, `doc` and `kind`: `text`, `boolean`, `number`, `choice` (with
-    /// `choices`), `list`, `map`, `group` (with `fields`) or `any`; and where they apply `aliases`, `default`, `required`
-    /// and `secret`.
+    /// `choices`), `list`, `map`, `group` (with `fields`) or `any`; and where they apply `aliases`, `default`, `required`,
+    /// `secret`, `main` (shown at once), `multiline`, and `only` (the `key` and `values` of a choice that it depends on).
     package static let all = RuleFileSchema.forms.mapValues(described)
+
+    /// The types of actions. `inline` is the key of a new inline action, and `testable` says whether its connector can be probed.
+    package static let types = SinkRegistry.all.map { type -> JSONValue in
+        var json: JSONValue = [
+            "name": .string(type.name), "aliases": .array(type.aliases.map(JSONValue.string)),
+            "title": .string(type.label.title), "summary": .string(type.label.summary),
+            "offered": .boolean(type.label.isOffered), "testable": .boolean(type.probeParameters != nil),
+        ]
+        if type.hasInlineForm { json["inline"] = .string(type.label.inlineName ?? type.name) }
+        return json
+    }
 
     private static func described(_ fields: [any ConfigField]) -> JSONValue {
         var names: Set<String> = []
@@ -24,6 +36,14 @@ package enum RuleForms {
         if let text = field.defaultText, !text.isEmpty { json["default"] = .string(text) }
         if field.isRequired { json["required"] = true }
         if field.isSecret { json["secret"] = true }
+        if field.isRequired || field.isSecret || field.traits.contains(.prominent) || field.name == "parameters" {
+            json["main"] = true
+        }
+        if field.traits.contains(.multiline) { json["multiline"] = true }
+        if let condition = field.condition {
+            json["only"] = ["key": .string(condition.key), "values": .array(condition.values.map(JSONValue.string))]
+            json["only"]?["default"] = condition.defaultValue.map(JSONValue.string)
+        }
         return json
     }
 

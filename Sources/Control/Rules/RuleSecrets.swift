@@ -1,22 +1,17 @@
-import Buffers
-import ConfigSchema
 import JSONTree
 import RuleFiles
 import Sinks
 
-/// Masks the secrets in a rule, action or connector, and puts them back when a caller returns the mask.
+/// Puts the secrets of a rule, action or connector back when a caller returns their masks.
 enum RuleSecrets {
     static let mask = TemplateMask.stars
-    /// The keys that decide who receives an object's secrets.
-    private static let destinationKeys = [
-        "url", "webhook", "http", "token_url", "connector", "server", "bootstrap_hosts", "proxy",
-    ]
 
-    static func masked(_ value: JSONValue) -> JSONValue { masked(value, key: "", isFree: false) }
-
+    /// The document's definition, with the secrets of `previous` in place of their masks.
     /// - Throws: if a value is masked that `previous` does not have for the same destination.
-    static func restored(_ value: JSONValue, from previous: JSONValue?) throws(ControlError) -> JSONValue {
-        try restored(value, previous, previous.map(masked), path: "", isFree: false)
+    static func restored(_ document: RuleObjectDocument, from previous: RuleObjectDocument?) throws(ControlError)
+        -> JSONValue
+    {
+        try restored(document.value, previous?.value, previous?.maskedValue, at: document.rootKey, path: "")
     }
 
     /// A connector's secrets must be entered again when its server changes, but those of its actions need not. So the
@@ -24,14 +19,15 @@ enum RuleSecrets {
     /// - Throws: if one cannot.
     static func moveToConnector(_ named: inout NamedAction) throws(ControlError) {
         guard var connector = named.connector, var parameters = named.action.value["parameters"] else { return }
+        let key = named.action.rootKey.member("parameters")
         if let headers = parameters["headers"]?.members {
-            let shown = masked(parameters)["headers"]
+            let shown = key.masked(parameters)["headers"]
             let secret = headers.filter { shown?[$0.key] != $0.value }
             if !secret.isEmpty { connector.value["headers"] = .object(secret) }
             parameters["headers"] =
                 secret.count == headers.count ? nil : .object(headers.filter { secret[$0.key] == nil })
         }
-        guard masked(parameters) == parameters else {
+        guard key.masked(parameters) == parameters else {
             throw ControlError(
                 .rejected,
                 "its URL or body holds a secret, which cannot be copied\nNext: create a new action and enter the secret there"
@@ -41,36 +37,17 @@ enum RuleSecrets {
         named.connector = connector
     }
 
-    /// - Parameter isFree: whether the user has chosen the key.
-    private static func masked(_ value: JSONValue, key: String, isFree: Bool) -> JSONValue {
-        switch value {
-        case .null, .boolean: return value
-        case .string(let text): return .string(TemplateMask.masked(text, key: key, isFree: isFree))
-        case _ where TemplateMask.isSecret(key: key, isFree: isFree): return .string(mask)
-        case .object(let members):
-            let isFree = isFree || TemplateMask.freeMappings.contains(key)
-            return .object(Dictionary(uniqueKeysWithValues: members.map { ($0, masked($1, key: $0, isFree: isFree)) }))
-        case .array(let items): return .array(items.map { masked($0, key: key, isFree: isFree) })
-        case .integer, .number: return value
-        }
-    }
-
-    /// - Parameter isFree: whether the value is a free mapping or lies in one.
     private static func restored(
-        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, path: String, isFree: Bool
+        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, at key: DefinitionKey, path: String
     ) throws(ControlError) -> JSONValue {
         if shown == value, let previous { return previous }
         switch value {
         case .object(var members):
-            let isSame =
-                isFree
-                || destinationKeys.allSatisfy {
-                    origin(value[$0]?.string) == origin(shown?[$0]?.string) && value[$0]?.items == shown?[$0]?.items
-                }
-            for (key, member) in members {
-                members[key] = try restored(
-                    member, isSame ? previous?[key] : nil, shown?[key], path: path.isEmpty ? key : "\(path).\(key)",
-                    isFree: isFree || TemplateMask.freeMappings.contains(key))
+            let isSame = key.hasFreeMembers || origins(value) == origins(shown)
+            for (name, member) in members {
+                members[name] = try restored(
+                    member, isSame ? previous?[name] : nil, shown?[name], at: key.member(name),
+                    path: path.isEmpty ? name : "\(path).\(name)")
             }
             return .object(members)
         case .array(var items):
@@ -78,12 +55,10 @@ enum RuleSecrets {
             for index in items.indices {
                 func item(_ list: JSONValue?) -> JSONValue? { sources[index].flatMap { list?.items?[$0] } }
                 items[index] = try restored(
-                    items[index], item(previous), item(shown), path: "\(path)[\(index)]", isFree: isFree)
+                    items[index], item(previous), item(shown), at: key, path: "\(path)[\(index)]")
             }
             return .array(items)
-        case .string(let text) where text.hasSubstring(mask):
-            let key = path.split(separator: ".").last.map(String.init) ?? ""
-            guard standsForSecret(text, key: key, isFree: isFree) else { return value }
+        case .string(let text) where key.hasMask(in: text):
             throw ControlError(
                 .rejected,
                 "\(path) has \(mask) in place of a secret that is not stored there, was stored for another destination, "
@@ -92,11 +67,17 @@ enum RuleSecrets {
         }
     }
 
-    /// Elsewhere, such as in SQL, asterisks are ordinary text.
-    private static func standsForSecret(_ text: String, key: String, isFree: Bool) -> Bool {
-        let probe = text.replacing(mask, with: "x")
-        return TemplateMask.urlKeys.contains(key) || TemplateMask.secretKeys.contains(key) || CredentialName.isOne(key)
-            || TemplateMask.masked(probe, key: key, isFree: isFree) != probe
+    /// The servers that a mapping names. An inline action may have some of them in its `parameters`.
+    private static func origins(_ mapping: JSONValue?) -> [String: JSONValue] {
+        var found: [String: JSONValue] = [:]
+        for (name, value) in mapping?.members ?? [:] where DefinitionKey.destinationNames.contains(name) {
+            guard value != .null, value.members == nil else { continue }
+            found[name] = origin(value.string).map(JSONValue.string) ?? value
+        }
+        if let parameters = mapping?["parameters"], case let nested = origins(parameters), !nested.isEmpty {
+            found["parameters"] = .object(nested)
+        }
+        return found
     }
 
     /// For each item of an edited list, the index of the stored item that it stems from, where that is certain.
@@ -124,7 +105,7 @@ enum RuleSecrets {
             guard let text = member.string else {
                 return TemplateMask.freeMappings.contains(key) ? [] : destinations(member)
             }
-            return destinationKeys.contains(key) ? [text] : []
+            return DefinitionKey.destinationNames.contains(key) ? [text] : []
         }
     }
 

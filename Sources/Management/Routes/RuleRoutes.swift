@@ -89,6 +89,7 @@ enum RuleRoutes {
     ]
 
     private static let editing: [Route] = [
+        .get("/rule_action_types", "List the types of actions, for forms") { _ in RuleForms.types },
         .get("/rule_events", "List the events with their columns and an example") { _ in SQLVocabulary.events },
         .get("/rule_forms", "List the keys of actions, connectors, webhooks and archives, for forms") { _ in
             RuleForms.all

@@ -5,14 +5,17 @@ import RowQueue
 enum RootSugar {
     static let trigger = Field(
         "trigger", .list(.nonEmptyString), default: ["#"], aliases: ["topics"],
-        doc: "Topic filters and `$events/…`; `all` is every message.")
+        doc: "Topic filters and `$events/…`; `all` is every message."
+    ).with(.plain, .prominent)
     static let enable = Field("enable", .bool, default: true, doc: "Whether it is enabled.")
-    static let description = Field("description", .string, default: "", doc: "Shown in the UI.")
+    static let description = Field("description", .string, default: "", doc: "Shown in the UI.").with(.plain)
     static let events = Field(
-        "events", .bool, default: true, doc: "Whether connections, subscriptions, denials and drops are recorded.")
+        "events", .bool, default: true, doc: "Whether connections, subscriptions, denials and drops are recorded."
+    ).with(.prominent)
     static let deliveries = Field(
         "deliveries", .list(.nonEmptyString), default: [],
-        doc: "Filters whose deliveries and acknowledgements are recorded.")
+        doc: "Filters whose deliveries and acknowledgements are recorded."
+    ).with(.plain, .prominent)
     /// What an archive passes on to its rule.
     static let ruleOptions = [
         "undefined_as", "payload_encoding", "consume", "sample", "on_change", "suppress", "throttle", "on_error",

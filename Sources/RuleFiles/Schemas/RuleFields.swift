@@ -17,13 +17,16 @@ enum RuleFields {
 
     static let sql = Field(
         "sql", .nonEmptyString, .required, hotReload: true,
-        doc: "The statement; a literal block (|) makes error columns exact.")
+        doc: "The statement; a literal block (|) makes error columns exact."
+    ).with(.plain)
     static let actions = Field("actions", .any, hotReload: true, doc: "Where the selected rows go.")
     static let enable = Field(
         "enable", .bool, default: true, aliases: ["enabled"], hotReload: true, doc: "Whether the rule is enabled.")
-    static let name = Field("name", .string, default: "", hotReload: true, doc: "Shown in the UI.")
-    static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
-    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.")
+    static let name = Field("name", .string, default: "", hotReload: true, doc: "Shown in the UI.").with(.plain)
+    static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.").with(
+        .plain)
+    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.").with(
+        .plain)
     static let undefinedAs = Field(
         "undefined_as", FieldType<UndefinedAs>.choice, default: .undefined, hotReload: true,
         doc: "Missing values in JSON: the string \"undefined\", as in EMQX, or null.")
@@ -34,7 +37,8 @@ enum RuleFields {
         doc: "Whether a message that the rule matches counts as received even if its topic has no subscribers.")
     static let onError = Field(
         "on_error", .onError, default: .log, hotReload: true,
-        doc: "What happens to an event for which the SQL raises an error.")
+        doc: "What happens to an event for which the SQL raises an error."
+    ).with(.plain)
     static let payloadEncoding = Field(
         "payload_encoding", FieldType<PayloadEncoding>.choice, default: .utf8, hotReload: true,
         doc: "How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; "
@@ -44,24 +48,29 @@ enum RuleFields {
     static let onChange = Field(
         "on_change", .either(.object(RuleStateFields.OnChange.all), whenKind: .mapping, or: .list(.nonEmptyString)),
         hotReload: true, doc: "A row passes when one of these fields differs from the last row that passed for its key."
-    )
+    ).with(.plain)
     static let suppress = Field(
         "suppress", .object(RuleStateFields.Suppress.all), hotReload: true,
-        doc: "After a row passes, holds back other rows with its key for a period.")
+        doc: "After a row passes, holds back other rows with its key for a period."
+    ).with(.plain)
     static let throttle = Field(
         "throttle", .object(RuleStateFields.Throttle.all), hotReload: true, doc: "Limits the rate of rows for each key."
-    )
+    ).with(.plain)
     static let window = Field(
         "window", .object(StatefulFields.window), hotReload: true,
-        doc: "The time source, the time zone and the other options of the statement's window.")
+        doc: "The time source, the time zone and the other options of the statement's window."
+    ).with(.hidden)
     static let silent = Field(
         "silent", .object(StatefulFields.silent), hotReload: true,
-        doc: "Emits a row when a key has had no rows for a period.")
+        doc: "Emits a row when a key has had no rows for a period."
+    ).with(.hidden)
     static let sustained = Field(
         "sustained", .object(StatefulFields.sustained), hotReload: true,
-        doc: "Emits a row when WHERE has stayed true for a key for a period.")
+        doc: "Emits a row when WHERE has stayed true for a key for a period."
+    ).with(.hidden)
     static let state = Field(
-        "state", .object(StatefulFields.state), hotReload: true, doc: "The scope and the limits of the rule's state.")
+        "state", .object(StatefulFields.state), hotReload: true, doc: "The scope and the limits of the rule's state."
+    ).with(.hidden)
     static let metadata = Field(
         "metadata", .any, hotReload: true, doc: "Accepted for EMQX compatibility; the dashboard writes it.")
 
@@ -101,11 +110,14 @@ enum RepublishFields {
     static let topic = Field(
         "topic", .nonEmptyString, .required, hotReload: true, doc: "Template over the selected row.")
     static let payload = Field(
-        "payload", .string, default: "${payload}", hotReload: true, doc: "Template; empty is the whole row.")
+        "payload", .string, default: "${payload}", hotReload: true, doc: "Template; empty is the whole row."
+    ).with(.prominent, .multiline)
     static let qos = Field(
-        "qos", .republishedQoS, default: .template("${qos}"), hotReload: true, doc: "0 when missing.")
+        "qos", .republishedQoS, default: .template("${qos}"), hotReload: true, doc: "0 when missing."
+    ).with(.prominent)
     static let retain = Field(
-        "retain", .republishedFlag, default: .template("${retain}"), hotReload: true, doc: "false when missing.")
+        "retain", .republishedFlag, default: .template("${retain}"), hotReload: true, doc: "false when missing."
+    ).with(.prominent)
     static let directDispatch = Field(
         "direct_dispatch", .republishedFlag, default: .boolean(false), hotReload: true,
         doc: "Whether to bypass rules and the retained message store.")

@@ -23,6 +23,30 @@ package enum RuleFileSchema {
         return forms
     }
 
+    struct ObjectType: Hashable {
+        let kind: RuleObjectDocument.Kind
+        /// Empty for a kind without types.
+        var type = ""
+    }
+
+    /// The structure of each kind and type of object.
+    static let definitionShapes: [ObjectType: ValueShape] = {
+        let times = ["created_at", "last_modified_at"].map { key($0, .integer(0...Int.max), "") }
+        let metadata = key(RuleFields.metadata.name, .object(named: "metadata", times), "")
+        var shapes: [ObjectType: ValueShape] = [
+            ObjectType(kind: .rule): .anyOf([rule, .object(named: "rule", [metadata])]),
+            ObjectType(kind: .webhook): rootWebhook, ObjectType(kind: .archive): rootArchive,
+            ObjectType(kind: .source, type: MQTTSource.typeName): .object(MQTTSource.fields),
+        ]
+        for type in SinkRegistry.all {
+            shapes[ObjectType(kind: .action, type: type.name)] = .object(named: type.name, described(type.actionFields))
+        }
+        for type in SinkRegistry.connectors {
+            shapes[ObjectType(kind: .connector, type: type.name)] = .object(type.fields)
+        }
+        return shapes
+    }()
+
     /// An inline action's keys, without the two that the others replace.
     private static func flat(_ type: String) -> [any ConfigField] {
         let own = Set(SinkRegistry.type(named: type)?.actionFields.fields.map(\.name) ?? [])
@@ -72,7 +96,7 @@ package enum RuleFileSchema {
     /// `connectors` and `actions`, each with one key per sink type.
     private static func sinks(_ wrap: (ValueShape) -> ValueShape) -> [any ConfigField] {
         func byType(_ name: String, _ types: [(name: String, aliases: [String], fields: FieldSet)]) -> ValueShape {
-            let keys = types.map { type in
+            let keys = types.map { type -> any ConfigField in
                 let shape = wrap(.object(named: type.fields.name, described(type.fields)))
                 return key(type.name, shape, aliases: type.aliases, "The \(name) of type \(type.name).")
             }
@@ -88,15 +112,15 @@ package enum RuleFileSchema {
 
     /// A sink's fields, with the structure that ``DeadLetterReader`` reads in place of "any value".
     private static func described(_ set: FieldSet) -> [any ConfigField] {
-        let emqxKeys = [
+        let emqxKeys: [any ConfigField] = [
             key("kind", .words(["reference", "republish"]), "EMQX's form of a target."),
-            key("type", .scalar, "The referenced action's type."),
-            key("name", .scalar, "The referenced action's name."),
+            key("type", .scalar, "The referenced action's type.").with(.plain),
+            key("name", .scalar, "The referenced action's name.").with(.plain),
         ]
         let target = ValueShape.anyOf([.scalar, .object(named: "dead_letter", commonActionKeys + emqxKeys)])
         return set.fields.map { field in
             guard field.name == DeliveryFields.deadLetter.name else { return field }
-            return key(field.name, .list(target), aliases: field.aliases, field.doc)
+            return key(field.name, .list(target), aliases: field.aliases, field.doc).with(field.traits)
         }
     }
 
@@ -105,46 +129,59 @@ package enum RuleFileSchema {
         guard let type = SinkRegistry.type(named: type) else {
             preconditionFailure("Short forms name registered types.")
         }
-        return described(type.actionFields) + [inlineName] + InlineAction.furtherFields(of: type)
+        let own = described(type.actionFields).map { field -> any ConfigField in
+            guard field.name == "parameters", let more = InlineAction.Place.connectorParameters.fields(of: type) else {
+                return field
+            }
+            let both = (field.nested?.fields ?? []) + more.fields
+            return key(field.name, .object(named: "inline.\(type.name).parameters", both), field.doc)
+        }
+        return own + [inlineName] + InlineAction.furtherFields(of: type)
     }
 
     private static let inlineName = key(
-        "name", .scalar, "Names an inline action, so that its queued rows follow it through any edit.")
+        "name", .scalar, "Names an inline action, so that its queued rows follow it through any edit."
+    ).with(.plain)
 
     // MARK: Rules
 
     private static var rule: ValueShape {
         let expect = key(RuleTestFields.expect.name, .object(RuleTestFields.expectFields), RuleTestFields.expect.doc)
         let test = ValueShape.object(named: "test", [expect] + RuleTestFields.all.fields)
-        let own = [
-            key(RuleFields.actions.name, .list(action), RuleFields.actions.doc),
+        let own: [any ConfigField] = [
+            key(RuleFields.actions.name, .list(action), RuleFields.actions.doc).with(.reference),
             key("tests", .list(test), "Inline tests, which `sluice rules test` runs."),
         ]
         return .object(named: "rule", own + RuleFields.all.fields)
     }
 
     private static var action: ValueShape {
-        let sinks = SinkRegistry.all.filter(\.hasInlineForm).map { type in
+        let sinks = SinkRegistry.all.filter(\.hasInlineForm).map { type -> any ConfigField in
             let keys = ValueShape.object(named: "inline.\(type.name)", inline(type.name))
             let takesURL = type.connectorFields?.field(named: "url") != nil
+            // Without a server there is no credential.
+            let isLocal = type.connectorFields == nil
             return key(
                 type.name, takesURL ? .anyOf([.scalar, keys]) : keys, aliases: type.aliases,
-                "An action of type \(type.name), with the keys of its parameters and its connector.")
+                "An action of type \(type.name), with the keys of its parameters and its connector."
+            ).with(takesURL ? [.url, .destination] : [], isLocal ? .plain : [])
         }
-        let forms = sinks + [key("console", .object(ConsoleFields.all), "Prints each row.")]
+        let forms = sinks + [key("console", .object(ConsoleFields.all), "Prints each row.").with(.plain)]
         return .anyOf([.scalar, .object(named: "action", commonActionKeys + forms + [inlineName])])
     }
 
-    private static let when = key("when", .scalar, "A condition that a row must meet to reach this action.")
+    private static let when = key("when", .scalar, "A condition that a row must meet to reach this action.").with(
+        .plain)
 
     /// The keys of an action in a rule that a dead-letter target has too.
     private static var commonActionKeys: [any ConfigField] {
         [
-            key("use", .scalar, "A named action, as `type:name`."),
-            key("republish", .object(RepublishFields.all), "Publishes each row as a message."),
+            key("use", .scalar, "A named action, as `type:name`.").with(.plain),
+            key("republish", .object(RepublishFields.all), "Publishes each row as a message.").with(.plain),
             key("function", .words(["republish", "console"]), "EMQX's form of a built-in action."),
             key(
-                "args", .anyOf([.object(RepublishFields.all), .object(ConsoleFields.all)]), "The function's arguments."),
+                "args", .anyOf([.object(RepublishFields.all), .object(ConsoleFields.all)]), "The function's arguments."
+            ).with(.plain),
             when, RuleFields.onError, DeliveryFields.templates,
         ]
     }
@@ -166,7 +203,7 @@ package enum RuleFileSchema {
     }
 
     private static func key(_ name: String, _ shape: ValueShape, aliases: [String] = [], _ doc: String)
-        -> any ConfigField
+        -> Field<YAMLNode?>
     {
         Field(describing: name, shape, aliases: aliases, doc: doc)
     }

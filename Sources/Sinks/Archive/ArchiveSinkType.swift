@@ -9,7 +9,8 @@ import RuleEngine
 struct ArchiveSinkType: SinkType {
     fileprivate enum Fields {
         static let folder = Field(
-            "folder", .nonEmptyString, hotReload: true, doc: "Directory in `archive/`; default: the action's name.")
+            "folder", .nonEmptyString, hotReload: true, doc: "Directory in `archive/`; default: the action's name."
+        ).with(.plain)
         static let maxAge = Field("max_age", .duration, doc: "Files whose last row is older are deleted.")
         static let maxBytes = Field(
             "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Maximum size of a node's own files.")
@@ -18,7 +19,8 @@ struct ArchiveSinkType: SinkType {
             doc: "With less free space, files are deleted early; defaults to 5% of the disk, within 32MB to 1GB.")
         static let retention = Field(
             group: "retention", FieldSet("retention", [maxAge, maxBytes, minFree]), hotReload: true,
-            doc: "When the oldest files are deleted.")
+            doc: "When the oldest files are deleted."
+        ).with(.prominent)
         static let size = Field(
             "size", .byteSize(.kilobytes(1)...(.gigabytes(1))), default: .megabytes(256),
             doc: "Maximum size of a file's uncompressed rows.")
@@ -28,9 +30,11 @@ struct ArchiveSinkType: SinkType {
         static let copies = Field(
             "copies", .int(1...9), hotReload: true,
             doc: "In a cluster, how many nodes have each file, including the one that wrote it;"
-                + " defaults to 2, with five cores to 3, and with seven to 4.")
+                + " defaults to 2, with five cores to 3, and with seven to 4."
+        ).with(.hidden)
         static let upload = Field(
-            "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3.")
+            "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3."
+        ).with(.plain)
         static let members = Field(
             "payload", .list(.nonEmptyString), default: [], doc: "Fields of a JSON or typed payload, at any depth.")
         static let properties = Field(
@@ -40,7 +44,8 @@ struct ArchiveSinkType: SinkType {
             .either(
                 .object(FieldSet("redact", [members, properties])), whenKind: .mapping, or: .list(.nonEmptyString)),
             hotReload: true,
-            doc: "Fields removed before a row is stored. A list applies to both payload fields and user properties.")
+            doc: "Fields removed before a row is stored. A list applies to both payload fields and user properties."
+        ).with(.plain)
         static let all = FieldSet(
             "actions.archive",
             [
@@ -51,6 +56,7 @@ struct ArchiveSinkType: SinkType {
     }
 
     let name = ArchiveSink.typeName
+    let label = SinkLabel("Archive", "Stores rows for search and replay.", isOffered: false)
     var actionFields: FieldSet { Fields.all }
 
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }

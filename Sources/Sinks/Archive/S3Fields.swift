@@ -9,11 +9,14 @@ enum S3Fields {
 
     private static let host = Field(
         "host", .nonEmptyString.limited("a host name or address, without scheme or port", isHost), .required,
-        hotReload: true, doc: "The service's host, such as s3.eu-west-1.amazonaws.com.")
+        hotReload: true, doc: "The service's host, such as s3.eu-west-1.amazonaws.com."
+    ).with(.destination)
     private static let port = Field("port", .int(1...65535), .required, hotReload: true, doc: "The service's port.")
+        .with(.hidden, .destination)
     private static let region = Field(
         "region", .nonEmptyString.limited("a region such as eu-west-1") { $0.allSatisfy(isNameCharacter) },
-        default: "us-east-1", hotReload: true, doc: "The region used to sign requests.")
+        default: "us-east-1", hotReload: true, doc: "The region used to sign requests."
+    ).with(.plain)
     private static let accessMethod = Field(
         "access_method", .choice("path", "vhost"), default: "path", hotReload: true,
         doc: "Whether the bucket is in the path or in the host name.")
@@ -29,7 +32,8 @@ enum S3Fields {
                 + ["pool_size", "pool_type", "enable_pipelining", "max_retries", "ipv6_probe"].map {
                     IgnoredField($0, because: "files are uploaded one at a time, and retried until they succeed")
                 }),
-        hotReload: true, doc: "TLS and timeouts. TLS is on by default for port 443.")
+        hotReload: true, doc: "TLS and timeouts. TLS is on by default for port 443."
+    ).with(.hidden)
 
     static let connector = FieldSet(
         "connectors.s3",

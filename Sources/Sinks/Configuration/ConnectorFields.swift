@@ -67,7 +67,8 @@ package enum ConnectorFields {
             IgnoredField("health_check_timeout", because: "deliveries show the health"),
         ])
 
-    static let resource = Field(group: "resource_opts", resourceOptions, doc: "Accepted for EMQX compatibility.")
+    static let resource = Field(group: "resource_opts", resourceOptions, doc: "Accepted for EMQX compatibility.").with(
+        .plain)
 
     /// For connectors without further common keys of their own.
     static let common: [any ConfigField] = [

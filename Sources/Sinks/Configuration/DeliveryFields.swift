@@ -9,22 +9,27 @@ package enum DeliveryFields {
 
     package static let enable = Field("enable", .bool, default: true, hotReload: true, doc: "Whether it is enabled.")
     package static let connector = Field(
-        "connector", .nonEmptyString, .required, hotReload: true, doc: "The name of a connector of the same type.")
+        "connector", .nonEmptyString, .required, hotReload: true, doc: "The name of a connector of the same type."
+    ).with(.plain, .destination)
     package static let deadLetter = Field(
         "dead_letter", .any, aliases: ["fallback_actions"], hotReload: true,
-        doc: "The actions that receive the dead letters, instead of the node's queue.")
+        doc: "The actions that receive the dead letters, instead of the node's queue."
+    ).with(.reference)
     static let rateLimit = Field(
         "rate_limit", .rate, default: .infinity, hotReload: true,
         doc: "Maximum request rate: in total for replicated rows, and otherwise per node.")
-    static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
-    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.")
-    static let createdAt = IgnoredField("created_at", because: "files have their own timestamps")
-    static let modifiedAt = IgnoredField("last_modified_at", because: "files have their own timestamps")
+    static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.").with(
+        .plain)
+    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.").with(
+        .plain)
+    static let createdAt = IgnoredField("created_at", because: "files have their own timestamps").with(.plain)
+    static let modifiedAt = IgnoredField("last_modified_at", because: "files have their own timestamps").with(.plain)
     package static let order = Field(
         "order", FieldType<Order>.choice, default: .client, hotReload: true,
         doc: "Which rows are delivered in order.")
     package static let orderKey = Field(
-        "order_key", .nonEmptyString, hotReload: true, doc: "The key template for `order: key`.")
+        "order_key", .nonEmptyString, hotReload: true, doc: "The key template for `order: key`."
+    ).with(.plain)
     package static let templates = Field(
         "templates", FieldType<MissingPolicy>.choice, default: .compat, hotReload: true,
         doc: "How a missing value is rendered.")
@@ -32,7 +37,8 @@ package enum DeliveryFields {
     package enum Retry {
         package static let onStatus = Field(
             "on_status", .list(.status), default: [408...408, 425...425, 429...429, 500...599],
-            doc: "HTTP statuses that are retried.")
+            doc: "HTTP statuses that are retried."
+        ).with(.plain)
         package static let onNetworkError = Field(
             "on_network_error", .bool, default: true, doc: "Retries refused, reset and timed-out connections.")
         package static let onAuthError = Field(
@@ -50,7 +56,8 @@ package enum DeliveryFields {
                 if text == "unlimited" { return .infinity }
                 guard case .int(let count) = scalar, count >= 1 else { return nil }
                 return .at(Int(count))
-            }, default: .infinity, doc: "Maximum attempts; buffer.max_age still applies.")
+            }, default: .infinity, doc: "Maximum attempts; buffer.max_age still applies."
+        ).with(.plain)
         package static let skipAfter = Field(
             "skip_after", .int(2...1_000_000),
             doc: "A row that fails this often while other rows of its destination are delivered becomes a dead letter.")
@@ -173,6 +180,7 @@ package enum DeliveryFields {
             ])
     }
     package static let resource = Field(group: "resource_opts", Resource.all, hotReload: true, doc: "EMQX aliases.")
+        .with(.plain)
 
     /// What the keys say together; for actions that have all of these fields.
     @Sendable static func check(_ values: ConfigValues, _ context: inout ReadContext) {

@@ -101,10 +101,29 @@ package struct ConnectorReference {
     package let isEssential: Bool
 }
 
+/// How the dashboard presents a type. Its forms follow from the fields and their `FieldTraits`.
+package struct SinkLabel: Sendable {
+    package let title: String
+    /// One sentence.
+    package let summary: String
+    /// The alias that a new inline action is written with, if not the type's name.
+    package let inlineName: String?
+    /// Whether it is among the choices for a new action.
+    package let isOffered: Bool
+
+    package init(_ title: String, _ summary: String, inlineName: String? = nil, isOffered: Bool = true) {
+        self.title = title
+        self.summary = summary
+        self.inlineName = inlineName
+        self.isOffered = isOffered
+    }
+}
+
 /// All that rule files need to know about a kind of sink. `rules test` renders rows with the definition's own renderer.
 package protocol SinkType: Sendable {
     var name: String { get }
     var aliases: [String] { get }
+    var label: SinkLabel { get }
     /// Whether a rule may define its action in place, under its name or an alias.
     var hasInlineForm: Bool { get }
     /// Nil if its actions need no connector. Includes ``DeliveryFields/enable``.
@@ -145,6 +164,7 @@ package protocol SinkType: Sendable {
 
 extension SinkType {
     package var aliases: [String] { [] }
+    package var label: SinkLabel { SinkLabel(name, "") }
     package var hasInlineForm: Bool { true }
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }

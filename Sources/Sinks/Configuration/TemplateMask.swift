@@ -4,23 +4,28 @@ import ConfigSchema
 /// Hides secrets in a definition before anything is rendered from it, so that no encoding reveals one and rows stay as they are.
 package enum TemplateMask {
     package static let stars = "******"
-    package static let secretKeys: Set = [
-        "password", "secret", "previous_secret", "client_secret", "bearer", "secret_access_key",
-    ]
+    /// Names whose values may be URLs, also where no field declares them.
     package static let urlKeys: Set = ["url", "path", "proxy", "server", "token_url", "webhook", "http"]
     /// Mappings whose keys the user chooses.
     package static let freeMappings: Set = ["headers", "body", "envelope"]
     /// Stands for an origin that is hidden, since a connector needs a valid one.
     private static let hiddenOrigin = "http://hidden.invalid"
 
-    /// - Parameter isFree: whether the user has chosen the key.
-    package static func isSecret(key: String, isFree: Bool) -> Bool {
-        isFree ? CredentialName.isOne(key) : secretKeys.contains(key)
+    /// For names that no field declares, such as the members of a payload's template.
+    /// - Parameter isFree: whether the key lies in one of the ``freeMappings``, where more names count.
+    package static func suggestsSecret(key: String, isFree: Bool) -> Bool {
+        if isFree { return CredentialName.isOne(key) }
+        return key.split(separator: "_").contains { ["password", "secret", "bearer"].contains($0) }
+    }
+
+    /// The mask, unless the text only refers to the secret.
+    package static func masked(secret text: String, inTemplate: Bool) -> String {
+        isReference(text, inTemplate: inTemplate) ? text : stars
     }
 
     /// Hides the secrets that are written literally in a key's value.
     package static func masked(_ text: String, key: String, isFree: Bool) -> String {
-        if isSecret(key: key, isFree: isFree) { return isReference(text, inTemplate: isFree) ? text : stars }
+        if suggestsSecret(key: key, isFree: isFree) { return masked(secret: text, inTemplate: isFree) }
         if key == "body" || key == "envelope" { return masked(body: text) }
         guard isFree || urlKeys.contains(key) else { return text }
         // With a scheme, a password and a query are recognised.
@@ -64,7 +69,7 @@ package enum TemplateMask {
         case .mapping(let entries):
             result.content = .mapping(
                 entries.map {
-                    let key = isSecret(key: key, isFree: isFree) ? key : $0.name
+                    let key = suggestsSecret(key: key, isFree: isFree) ? key : $0.name
                     return YAMLEntry(key: $0.key, value: masked($0.value, key: key, isFree: isInnerFree))
                 })
         }

@@ -3,7 +3,8 @@ import ConfigSchema
 /// `connectors.disk_log.<name>` and `actions.disk_log.<name>`. [EMQX disk_log]
 enum DiskLogFields {
     static let filePath = Field(
-        "filepath", .nonEmptyString, .required, hotReload: true, doc: "The file's path.")
+        "filepath", .nonEmptyString, .required, hotReload: true, doc: "The file's path."
+    ).with(.plain)
     static let maximumSize = Field(
         "max_file_size", .byteSize(.kilobytes(1)...(.gigabytes(1024))), .required, hotReload: true,
         doc: "A larger file is rotated.")
@@ -14,12 +15,13 @@ enum DiskLogFields {
         "connectors.disk_log",
         [
             filePath, maximumSize, maximumFiles, DeliveryFields.enable, DeliveryFields.description, DeliveryFields.tags,
-            UnsupportedField("rotation"), IgnoredField("resource_opts", because: "startup never waits"),
+            UnsupportedField("rotation"), IgnoredField("resource_opts", because: "startup never waits").with(.plain),
             DeliveryFields.createdAt, DeliveryFields.modifiedAt,
         ])
 
     enum Parameters {
         static let template = Field("template", .string, doc: "The line template; defaults to the whole row as JSON.")
+            .with(.plain, .multiline)
         static let writeMode = Field(
             "write_mode", .choice("async", "sync"), default: "async", noEffect: "lines are written in batches",
             doc: "Accepted for EMQX compatibility.")

@@ -7,6 +7,7 @@ struct DiskLogSinkType: SinkType {
     private typealias Fields = DiskLogFields
 
     let name = "disk_log"
+    let label = SinkLabel("Disk log", "Appends each row to a rotated file, with EMQX's keys.", isOffered: false)
     let hasInlineForm = false
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }

@@ -32,14 +32,17 @@ package enum FileActionFields {
         doc: "A template with strftime codes (event time) and `${field}` parts; files stay under its constant prefix.")
     package static let format = Field(
         "format", FieldType<FileFormat>.choice, default: .jsonl, hotReload: true,
-        doc: "The line format; raw may contain line feeds.")
+        doc: "The line format; raw may contain line feeds."
+    ).with(.prominent)
     package static let template = Field(
-        "template", .string, hotReload: true, doc: "The line template; defaults to the whole row as JSON.")
+        "template", .string, hotReload: true, doc: "The line template; defaults to the whole row as JSON."
+    ).with(.plain, .multiline)
     package static let compress = Field(
         "compress", FieldType<FileCompression>.choice, default: FileCompression.none, hotReload: true,
         doc: "Compresses rotated files, and dated files whose period has passed.")
     package static let fsync = Field(
-        "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are synced to disk.")
+        "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are synced to disk."
+    ).with(.plain)
     package static let maximumOpenFiles = Field(
         "max_open_files", .int(1...4096), default: 64, hotReload: true,
         doc: "Maximum open files; the least recently used is closed first.")
@@ -68,7 +71,8 @@ package enum FileActionFields {
         static let all = FieldSet("retention", [maximumFiles, maximumAge, maximumBytes])
     }
     package static let retention = Field(
-        group: "retention", Retention.all, hotReload: true, doc: "When old files are deleted.")
+        group: "retention", Retention.all, hotReload: true, doc: "When old files are deleted."
+    ).with(.prominent)
 
     static let all = FieldSet(
         "actions.file",

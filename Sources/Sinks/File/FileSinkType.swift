@@ -9,6 +9,7 @@ struct FileSinkType: SinkType {
     private typealias Fields = FileActionFields
 
     let name = "file"
+    let label = SinkLabel("File", "Appends each row to a file on the node.")
     var actionFields: FieldSet { Fields.all }
 
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] {

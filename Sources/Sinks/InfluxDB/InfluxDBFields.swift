@@ -14,19 +14,28 @@ enum InfluxDBConnectorFields {
             text, _ in
             url(ofServer: text)
         }, default: defaultServer, hotReload: true,
-        doc: "host:port, or a URL. The default port is 8086, and 443 with https://.")
+        doc: "host:port, or a URL. The default port is 8086, and 443 with https://."
+    ).with(.plain, .destination, .prominent)
     static let connectTimeout = ConnectorFields.connectTimeout(default: 15)
 
     static let api = Field(
-        "influxdb_type", FieldType<API>.choice, doc: "The write API; defaults to version 2 if there is a bucket.")
-    static let database = Field("database", .nonEmptyString, doc: "Version 1: the database's name.")
+        "influxdb_type", FieldType<API>.choice, doc: "The write API; defaults to version 2 if there is a bucket."
+    ).with(.prominent)
+    static let database = Field("database", .nonEmptyString, doc: "Version 1: the database's name.").with(
+        .plain, .prominent
+    ).only(when: api, is: API.v1.rawValue)
     static let username = Field(
         "username", FieldType.string.limited("a name without \":\"") { !$0.contains(":") },
-        doc: "Version 1: the user name.")
-    static let password = Field("password", .secret, doc: "Version 1: the user's password.")
-    static let bucket = Field("bucket", .nonEmptyString, doc: "Version 2: the bucket's name.")
-    static let org = Field("org", .nonEmptyString, doc: "Version 2: the organization's name.")
-    static let token = Field("token", .secret, doc: "Version 2: an API token that may write to the bucket.")
+        doc: "Version 1: the user name."
+    ).with(.prominent).only(when: api, is: API.v1.rawValue)
+    static let password = Field("password", .secret, doc: "Version 1: the user's password.").only(
+        when: api, is: API.v1.rawValue)
+    static let bucket = Field("bucket", .nonEmptyString, doc: "Version 2: the bucket's name.").with(.plain, .prominent)
+        .only(when: api, is: API.v2.rawValue)
+    static let org = Field("org", .nonEmptyString, doc: "Version 2: the organization's name.").with(.plain, .prominent)
+        .only(when: api, is: API.v2.rawValue)
+    static let token = Field("token", .secret, doc: "Version 2: an API token that may write to the bucket.").only(
+        when: api, is: API.v2.rawValue)
     static let parameters = Field(
         group: "parameters",
         FieldSet("parameters", [api, database, username, password, bucket, org, token]) { check($0, &$1) },
@@ -93,7 +102,8 @@ enum InfluxDBConnectorFields {
 enum InfluxDBActionFields {
     static let writeSyntax = Field(
         "write_syntax", .nonEmptyString, .required, hotReload: true,
-        doc: "Line protocol with placeholders; each line makes a point.")
+        doc: "Line protocol with placeholders; each line makes a point."
+    ).with(.plain, .multiline)
     static let precision = Field(
         "precision", FieldType<TimePrecision>.choice, default: .ms, hotReload: true,
         doc: "The unit of the timestamps in write_syntax. With `s`, the message's time is cut to seconds.")

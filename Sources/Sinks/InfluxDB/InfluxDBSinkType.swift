@@ -9,6 +9,7 @@ struct InfluxDBSinkType: SinkType {
     private typealias Action = InfluxDBActionFields
 
     let name = "influxdb"
+    let label = SinkLabel("InfluxDB", "Writes each row as points in line protocol.")
     var connectorFields: FieldSet? { Connector.all }
     var actionFields: FieldSet { Action.all }
     let probeParameters: [String: String]? = ["write_syntax": "probe value=1"]

@@ -5,7 +5,8 @@ import ConfigSchema
 enum KafkaConnectorFields {
     static let hosts = Field(
         "bootstrap_hosts", .bootstrapHosts, .required, hotReload: true,
-        doc: "host:port, separated by commas; the default port is 9092.")
+        doc: "host:port, separated by commas; the default port is 9092."
+    ).with(.plain, .destination)
     static let connectTimeout = ConnectorFields.connectTimeout(default: 5)
 
     static let mechanism = Field(
@@ -54,7 +55,8 @@ enum KafkaActionFields {
         FieldType.nonEmptyString.limited("a topic of letters, digits, \".\", \"_\" and \"-\", or a template") { text in
             let literal = text.replacing(/\$\{[^}]*\}/, with: "x")
             return Array(literal.utf8).withUnsafeBytes(KafkaRenderer.isTopic)
-        }, .required, hotReload: true, doc: "Template.")
+        }, .required, hotReload: true, doc: "Template."
+    ).with(.plain)
 
     static let key = Field("key", .string, default: "${.clientid}", doc: "The key template; empty means no key.")
     static let value = Field(
@@ -62,7 +64,8 @@ enum KafkaActionFields {
     static let timestamp = Field(
         "timestamp", .string, default: "${.timestamp}", doc: "A template, in milliseconds; defaults to the event time.")
     static let message = Field(
-        group: "message", FieldSet("message", [key, value, timestamp]), hotReload: true, doc: "The record.")
+        group: "message", FieldSet("message", [key, value, timestamp]), hotReload: true, doc: "The record."
+    ).with(.hidden, .prominent)
 
     static let partitionStrategy = Field(
         "partition_strategy", .choice("key_dispatch", "random"), default: "key_dispatch", hotReload: true,
@@ -78,7 +81,8 @@ enum KafkaActionFields {
         doc: "Maximum size of one partition's batch, and so of one record.")
     static let refreshInterval = Field(
         "partition_count_refresh_interval", .durationOrSeconds(.seconds(1)...(.seconds(3600))), default: .seconds(60),
-        hotReload: true, doc: "How soon new partitions are used.")
+        hotReload: true, doc: "How soon new partitions are used."
+    ).with(.hidden)
 
     static let headers = Field(
         "kafka_headers",
@@ -89,17 +93,19 @@ enum KafkaActionFields {
     static let headerValue = Field("kafka_ext_header_value", .string, .required, doc: "Template.")
     static let extraHeaders = Field(
         "kafka_ext_headers", .list(.object(FieldSet("kafka_ext_headers", [headerKey, headerValue]))), default: [],
-        hotReload: true, doc: "Additional headers.")
+        hotReload: true, doc: "Additional headers."
+    ).with(.hidden)
     static let headerEncoding = Field(
         "kafka_header_value_encode_mode", .choice("none", "json"), default: "none", hotReload: true,
-        doc: "With json, text values are quoted too.")
+        doc: "With json, text values are quoted too."
+    ).with(.hidden)
 
     private static let record = FieldSet(
         "parameters",
         [
             topic, message, partitionStrategy, requiredAcks, compression, maxBatchBytes, refreshInterval, headers,
             extraHeaders, headerEncoding, UnsupportedField("partitions_limit", accepts: "all_partitions"),
-            IgnoredField("buffer", because: "the action's own buffer holds the rows"),
+            IgnoredField("buffer", because: "the action's own buffer holds the rows").with(.plain),
         ]
             + ["max_inflight", "max_linger_time", "max_linger_bytes", "query_mode", "sync_query_timeout"].map {
                 IgnoredField($0, because: "the action's batch applies instead")

@@ -10,6 +10,7 @@ struct KafkaSinkType: SinkType {
 
     let name = "kafka_producer"
     let aliases = ["kafka"]
+    let label = SinkLabel("Kafka", "Produces a record for each row.")
     var connectorFields: FieldSet? { Connector.all }
     var actionFields: FieldSet { Action.all }
     let probeParameters: [String: String]? = ["topic": "probe"]

@@ -92,7 +92,7 @@ package struct MQTTConnector: Sendable {
     // MARK: Keys
 
     static let server = MQTTTransportFields.server
-    static let username = Field("username", .mqttString, hotReload: true, doc: "The user name.")
+    static let username = Field("username", .mqttString, hotReload: true, doc: "The user name.").with(.prominent)
     private static let passwordField = Field(
         "password", FieldType.secret.limited("at most 65535 bytes") { $0.revealed.utf8.count <= 65_535 },
         hotReload: true,
@@ -111,7 +111,8 @@ package struct MQTTConnector: Sendable {
     private static let maxPacketSizeField = Field(
         "max_packet_size", .byteSize(ByteSize(bytes: 64)...(.megabytes(256))), default: .megabytes(256),
         hotReload: true,
-        doc: "The broker's limit. A larger message is not sent, and becomes a dead letter.")
+        doc: "The broker's limit. A larger message is not sent, and becomes a dead letter."
+    ).with(.hidden)
     private static let bridgeModeField = Field(
         "bridge_mode", .bool, hotReload: true,
         doc: "Announces a bridge in v3 and v4, as Mosquitto does. By default it is tried if a source needs it.")

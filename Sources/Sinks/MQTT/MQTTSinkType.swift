@@ -9,6 +9,7 @@ struct MQTTSinkType: SinkType {
     private typealias Fields = MQTTActionFields
 
     let name = "mqtt"
+    let label = SinkLabel("MQTT", "Publishes each row to another broker.")
     var connectorFields: FieldSet? { MQTTConnector.fields }
     var actionFields: FieldSet { Fields.all }
     let probeParameters: [String: String]? = ["topic": "probe"]
@@ -78,16 +79,20 @@ enum MQTTActionFields {
         "topic",
         FieldType.nonEmptyString.limited("a topic without + and #, or a template") { text in
             Array(text.replacing(/\$\{[^}]*\}/, with: "x").utf8).withUnsafeBytes { TopicSyntax.isName($0) }
-        }, .required, hotReload: true, doc: "Template.")
+        }, .required, hotReload: true, doc: "Template."
+    ).with(.plain)
     static let qos = Field(
         "qos", wordOrTemplate("0, 1, 2 or a template", ["0", "1", "2"]), default: "1", hotReload: true,
-        doc: "0, 1, 2 or a template; a missing value is 1.")
+        doc: "0, 1, 2 or a template; a missing value is 1."
+    ).with(.plain, .prominent)
     static let retain = Field(
         "retain", wordOrTemplate("true, false or a template", ["true", "false"]), default: "false", hotReload: true,
-        doc: "true, false or a template; a missing value is false.")
+        doc: "true, false or a template; a missing value is false."
+    ).with(.plain, .prominent)
     static let payload = Field(
         "payload", .any, hotReload: true,
-        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row.")
+        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row."
+    ).with(.prominent)
     static let parameters = Field(
         group: "parameters", FieldSet("parameters", [topic, qos, retain, payload]), hotReload: true, doc: "The message."
     )

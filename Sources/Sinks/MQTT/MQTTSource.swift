@@ -72,7 +72,8 @@ package struct MQTTSource: Sendable {
         "topic",
         FieldType.nonEmptyString.limited("a topic filter") { text in
             Array(text.utf8).withUnsafeBytes { TopicSyntax.isFilter($0) && UTF8Text.isValid($0) }
-        }, .required, hotReload: true, doc: "The topic filter on the remote broker.")
+        }, .required, hotReload: true, doc: "The topic filter on the remote broker."
+    ).with(.plain)
     private static let qos = Field("qos", .int(0...2), default: 1, hotReload: true, doc: "0 or 1.")
     private static let noLocal = Field(
         "no_local", .bool, default: false, hotReload: true,
@@ -86,6 +87,6 @@ package struct MQTTSource: Sendable {
             DeliveryFields.connector, DeliveryFields.enable, parameters, MQTTConnector.clientID,
             DeliveryFields.description,
             DeliveryFields.tags, DeliveryFields.createdAt, DeliveryFields.modifiedAt,
-            IgnoredField("resource_opts", because: "a source has no buffer"),
+            IgnoredField("resource_opts", because: "a source has no buffer").with(.plain),
         ])
 }

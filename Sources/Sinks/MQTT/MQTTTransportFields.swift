@@ -9,7 +9,8 @@ enum MQTTTransportFields {
         url(
             "a host or host:port, optionally after mqtt:// or mqtts://, or a ws:// or wss:// URL",
             hint: "credentials go into username and password", BrokerURL.init), .required, hotReload: true,
-        doc: "`host`, `host:port`, or a URL with `mqtt://`, `mqtts://`, `ws://` or `wss://`.")
+        doc: "`host`, `host:port`, or a URL with `mqtt://`, `mqtts://`, `ws://` or `wss://`."
+    ).with(.plain, .destination)
     static let proxy = Field(
         "proxy",
         url(
@@ -17,7 +18,8 @@ enum MQTTTransportFields {
             hint: "only HTTP proxies are supported; percent-encode / ? and # in a password"
         ) {
             text -> Endpoint.Proxy?? in text.isEmpty ? .some(nil) : Endpoint.Proxy(url: text).map { $0 }
-        }, hotReload: true, doc: "An HTTP proxy: `http://host:port`, optionally with `user:password@`.")
+        }, hotReload: true, doc: "An HTTP proxy: `http://host:port`, optionally with `user:password@`."
+    ).with(.url, .destination)
     private static let serverName = Field(
         "server_name_indication",
         FieldType.string.limited("auto, disable or a host name") {
@@ -25,7 +27,8 @@ enum MQTTTransportFields {
         }, default: "auto", doc: "The name that is sent and verified. `auto` is the host; `disable` sends none.")
     private static let alpn = Field(
         "alpn", .list(FieldType.nonEmptyString.limited("a name of at most 255 bytes") { $0.utf8.count <= 255 }),
-        default: [], aliases: ["alpn_protocols"], doc: "The ALPN protocol names to offer.")
+        default: [], aliases: ["alpn_protocols"], doc: "The ALPN protocol names to offer."
+    ).with(.plain)
     static let tls = Field(
         group: "ssl", ConnectorFields.TLS.fields(with: [serverName, alpn]), hotReload: true,
         doc: ConnectorFields.tls.doc)

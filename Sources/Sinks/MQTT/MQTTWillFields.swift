@@ -9,7 +9,8 @@ enum MQTTWillFields {
         "topic",
         FieldType.nonEmptyString.limited("a topic without + and #") { text in
             Array(text.utf8).withUnsafeBytes { $0.count <= 65_535 && TopicSyntax.isName($0) && UTF8Text.isValid($0) }
-        }, .required, doc: "The topic on the remote broker.")
+        }, .required, doc: "The topic on the remote broker."
+    ).with(.plain)
     private static let payload = Field("payload", payloadType, doc: "A text, or a mapping or list that becomes JSON.")
     private static let qos = Field("qos", .int(0...2), default: 1, doc: "0, 1 or 2.")
     private static let retain = Field("retain", .bool, default: false, doc: "Whether the broker retains it.")

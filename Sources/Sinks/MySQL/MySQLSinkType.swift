@@ -8,6 +8,7 @@ struct MySQLSinkType: SinkType {
     private typealias Fields = MySQLFields
 
     let name = "mysql"
+    let label = SinkLabel("MySQL", "Runs an SQL statement for each row, in MySQL or MariaDB.")
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }
     let probeParameters: [String: String]? = ["sql": "SELECT 1"]
@@ -76,10 +77,13 @@ struct MySQLSinkType: SinkType {
 
 private enum MySQLFields {
     static let server = Field(
-        "server", MySQLServer.addressType, .required, hotReload: true, doc: MySQLServer.addressDoc)
+        "server", MySQLServer.addressType, .required, hotReload: true, doc: MySQLServer.addressDoc
+    ).with(.plain, .destination)
     static let database = Field("database", .nonEmptyString, .required, hotReload: true, doc: "The database's name.")
+        .with(.plain)
     static let username = Field(
-        "username", .nonEmptyString, default: "root", hotReload: true, doc: "The user to log in as.")
+        "username", .nonEmptyString, default: "root", hotReload: true, doc: "The user to log in as."
+    ).with(.prominent)
     static let password = Field("password", .secret, hotReload: true, doc: "The user's password.")
     static let connectTimeout = ConnectorFields.connectTimeout(default: 15)
 
@@ -98,7 +102,8 @@ private enum MySQLFields {
         "sql", .nonEmptyString,
         default: "insert into t_mqtt_msg(msgid, topic, qos, payload, arrived) "
             + "values (${id}, ${topic}, ${qos}, ${payload}, FROM_UNIXTIME(${timestamp}/1000))", hotReload: true,
-        doc: "One statement; placeholders become its parameters.")
+        doc: "One statement; placeholders become its parameters."
+    ).with(.plain, .prominent, .multiline)
     /// Differs from EMQX, which by default stores the word `undefined`.
     private static let undefinedAsNull = Field(
         "undefined_vars_as_null", .bool, default: true, noEffect: "a missing value is always NULL",

@@ -9,6 +9,7 @@ struct PostgreSQLSinkType: SinkType {
 
     let name = "pgsql"
     let aliases = ["timescale"]
+    let label = SinkLabel("PostgreSQL", "Runs an SQL statement for each row, in PostgreSQL or TimescaleDB.")
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }
     let probeParameters: [String: String]? = ["sql": "SELECT 1"]
@@ -89,8 +90,10 @@ struct PostgreSQLSinkType: SinkType {
 
 private enum PostgreSQLFields {
     static let server = Field(
-        "server", PostgreSQLServer.hostsType, .required, hotReload: true, doc: PostgreSQLServer.hostsDoc)
+        "server", PostgreSQLServer.hostsType, .required, hotReload: true, doc: PostgreSQLServer.hostsDoc
+    ).with(.plain, .destination)
     static let database = Field("database", .nonEmptyString, .required, hotReload: true, doc: "The database's name.")
+        .with(.plain)
     static let username = Field("username", .nonEmptyString, .required, hotReload: true, doc: "The role to log in as.")
     static let password = Field("password", .secret, hotReload: true, doc: "The role's password.")
     static let connectTimeout = ConnectorFields.connectTimeout(default: 15)
@@ -109,7 +112,8 @@ private enum PostgreSQLFields {
     }
 
     static let sql = Field(
-        "sql", .nonEmptyString, .required, hotReload: true, doc: "One statement; placeholders become its parameters.")
+        "sql", .nonEmptyString, .required, hotReload: true, doc: "One statement; placeholders become its parameters."
+    ).with(.plain, .multiline)
     static let parameters = Field(
         group: "parameters", FieldSet("parameters", [sql]), hotReload: true, doc: "The statement.")
     static let action = ServerFields.action("pgsql", [parameters, SQLFields.allowUnaffected])

@@ -8,6 +8,7 @@ struct RedisSinkType: SinkType {
     private typealias Fields = RedisActionFields
 
     let name = "redis"
+    let label = SinkLabel("Redis", "Runs a command for each row.")
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }
     let probeParameters: [String: String]? = ["command_template": "PING"]
@@ -113,7 +114,8 @@ private enum RedisActionFields {
     static let command = Field(
         "command_template",
         FieldType<[String]>.list(.string).limited("a command and its arguments") { !$0.isEmpty }, .required,
-        hotReload: true, doc: "The command and its arguments. Each item is a template for one argument.")
+        hotReload: true, doc: "The command and its arguments. Each item is a template for one argument."
+    ).with(.plain, .multiline)
     static let parameters = Field(
         group: "parameters",
         FieldSet("parameters", [command, IgnoredField("redis_type", because: "the connector's applies")]),

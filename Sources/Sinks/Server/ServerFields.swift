@@ -12,7 +12,7 @@ enum ServerFields {
         UnsupportedField("local_topic", accepts: "", instead: "write a rule that selects the topic"),
     ]
 
-    static let poolSize = IgnoredField("pool_size", because: "an action has one connection on each node")
+    static let poolSize = IgnoredField("pool_size", because: "an action has one connection on each node").with(.plain)
 
     static func action(_ type: String, _ own: [any ConfigField]) -> FieldSet {
         FieldSet("actions.\(type)", own + common, check: DeliveryFields.check)

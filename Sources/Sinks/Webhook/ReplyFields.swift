@@ -62,7 +62,8 @@ package enum ReplyFields {
 
     static let reply = Field<ConfigValues?>(
         "reply", type, default: nil, hotReload: true,
-        doc: "Publishes the response, by default to the message's Response Topic.")
+        doc: "Publishes the response, by default to the message's Response Topic."
+    ).with(.plain)
 
     /// The reply of an action of any type; nil if it has none.
     package static func values(of action: SinkConfiguration, type: any SinkType) -> ConfigValues? {

@@ -7,8 +7,10 @@ import RuleEngine
 /// `connectors.http.<name>`. [EMQX http connector]
 package enum HTTPConnectorFields {
     package static let url = Field("url", .httpURL, .required, hotReload: true, doc: "scheme://host[:port][/base]")
+        .with(.url, .destination)
     package static let headers = Field(
-        "headers", .headers, default: [], hotReload: true, doc: "Header templates for all actions.")
+        "headers", .headers, default: [], hotReload: true, doc: "Header templates for all actions."
+    ).with(.prominent)
     package static let connectTimeout = Field(
         "connect_timeout", .duration, default: .seconds(15), hotReload: true, doc: "Timeout for TCP and TLS setup.")
     package static let poolSize = Field(
@@ -24,10 +26,12 @@ package enum HTTPConnectorFields {
         "http_version", FieldType<HTTPVersionChoice>.choice, default: .auto, hotReload: true,
         doc: "auto uses HTTP/2 over TLS with libcurl 8.10 or later.")
     package static let proxy = Field(
-        "proxy", .url(.string), default: "", hotReload: true, doc: "http:// or socks5h:// URL.")
+        "proxy", .url(.string), default: "", hotReload: true, doc: "http:// or socks5h:// URL."
+    ).with(.destination)
     package static let allowHosts = Field(
         "allow_hosts", .list(.nonEmptyString), default: [], hotReload: true,
-        doc: "Public host names that may resolve to private addresses.")
+        doc: "Public host names that may resolve to private addresses."
+    ).with(.plain)
 
     static let followRedirects = Field(
         "follow_redirects",
@@ -45,7 +49,8 @@ package enum HTTPConnectorFields {
         static let all = FieldSet("auth.basic", [username, password])
     }
     enum OAuth2 {
-        static let tokenURL = Field("token_url", .httpURL, .required, doc: "The token endpoint.")
+        static let tokenURL = Field("token_url", .httpURL, .required, doc: "The token endpoint.").with(
+            .url, .destination)
         static let clientID = Field("client_id", .nonEmptyString, .required, doc: "The client's id.")
         static let clientSecret = Field("client_secret", .secret, .required, doc: "The client's secret.")
         static let scope = Field("scope", .nonEmptyString, doc: "Scopes, separated by spaces.")
@@ -53,7 +58,8 @@ package enum HTTPConnectorFields {
         static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: the authorities to trust for token_url.")
         static let credentialsIn = Field(
             "credentials_in", FieldType<OAuth2Settings.CredentialsPlace>.choice, default: .header,
-            doc: "Whether the id and secret are sent with HTTP basic authentication or in the form body.")
+            doc: "Whether the id and secret are sent with HTTP basic authentication or in the form body."
+        ).with(.hidden)
         static let all = FieldSet(
             "auth.oauth2", [tokenURL, clientID, clientSecret, scope, audience, ca, credentialsIn])
     }
@@ -93,14 +99,17 @@ package enum HTTPConnectorFields {
 /// `parameters` of an http action.
 package enum HTTPParameterFields {
     package static let method = Field(
-        "method", .method, default: .post, hotReload: true, doc: "The HTTP method, in lower or upper case.")
+        "method", .method, default: .post, hotReload: true, doc: "The HTTP method, in lower or upper case."
+    ).with(.plain, .prominent)
     package static let path = Field(
         "path", .string, default: "", hotReload: true, doc: "Template, appended to the connector's URL.")
     package static let headers = Field(
-        "headers", .headers, default: [], hotReload: true, doc: "Header templates; they override the connector's.")
+        "headers", .headers, default: [], hotReload: true, doc: "Header templates; they override the connector's."
+    ).with(.prominent)
     package static let body = Field(
         "body", .any, hotReload: true,
-        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row.")
+        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row."
+    ).with(.prominent)
     package static let maximumRetries = Field(
         "max_retries", .int(0...1000), default: 2, noEffect: "\"retry\" applies",
         doc: "Accepted for EMQX compatibility.")
@@ -114,25 +123,30 @@ package enum HTTPActionFields {
         group: "parameters", HTTPParameterFields.all, hotReload: true, doc: "The request.")
     package static let successStatus = Field(
         "success_status", .list(.status), default: [200...299], hotReload: true,
-        doc: "Statuses that count as delivered.")
+        doc: "Statuses that count as delivered."
+    ).with(.plain)
     package static let idempotency = Field(
         "idempotency", .bool, default: true, hotReload: true, doc: "Whether requests carry their delivery id.")
 
     static let successWhen = Field(
         "success_when", .nonEmptyString, hotReload: true,
-        doc: "A condition on status, headers and body that a response must meet to count as delivered.")
+        doc: "A condition on status, headers and body that a response must meet to count as delivered."
+    ).with(.plain)
     static let retryWhen = Field(
         "retry_when", .nonEmptyString, hotReload: true,
-        doc: "A condition like success_when that marks an error as passing: the rows wait until it ends.")
+        doc: "A condition like success_when that marks an error as passing: the rows wait until it ends."
+    ).with(.plain)
     static let idempotencyParameter = Field(
         "idempotency_parameter", .nonEmptyString, hotReload: true,
-        doc: "A query parameter that carries the request's delivery id.")
+        doc: "A query parameter that carries the request's delivery id."
+    ).with(.plain)
     static let compress = Field(
         "compress", .choice("none", "gzip"), default: "none", hotReload: true, doc: "Request body compression.")
 
     static let senders = Field(
         "senders", FieldType<SenderCount>.senders, default: .auto, hotReload: true,
-        doc: "How many cores send replicated rows; `auto` uses all while one does not keep up.")
+        doc: "How many cores send replicated rows; `auto` uses all while one does not keep up."
+    ).with(.plain)
 
     enum Sign {
         static let scheme = Field(

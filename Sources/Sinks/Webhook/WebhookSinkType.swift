@@ -9,6 +9,7 @@ struct WebhookSinkType: SinkType {
 
     let name = "http"
     let aliases = ["webhook"]
+    let label = SinkLabel("Webhook", "Sends rows as HTTP requests.", inlineName: "webhook")
     var connectorFields: FieldSet? { HTTPConnectorFields.all }
     var actionFields: FieldSet { HTTPActionFields.all }
     let probeParameters: [String: String]? = [:]

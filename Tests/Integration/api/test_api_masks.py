@@ -166,3 +166,41 @@ def test_a_robot_s_secret_and_an_envelope_s_key_are_masked_and_kept(api, faulty_
     assert (body["api_key"], body["rows"]) == ("the-key", [{"n": 1}])
     assert body["sign"] == feishu_signature(body["timestamp"], "the-secret")
     assert "the-key" not in json.dumps(api.get("actions"))
+
+
+HERE, ELSEWHERE = "127.0.0.1:9", "127.0.0.1:10"
+COMMAND, POINT = {"command_template": ["SET", "k", "v"]}, {"write_syntax": "m value=1"}
+TOKEN = {"influxdb_type": "influxdb_api_v2", "org": "o", "bucket": "b", "token": "the-secret"}
+SENTINEL = {"redis_type": "sentinel", "servers": [HERE], "sentinel": "main", "sentinel_password": "the-secret"}
+SERVERS = {
+    "mysql": ("mysql", {"server": HERE, "database": "d", "password": "the-secret"}, {}),
+    "redis": ("redis", {"parameters": {"server": HERE, "password": "the-secret"}}, COMMAND),
+    "sentinel": ("redis", {"parameters": SENTINEL}, COMMAND),
+    "influxdb": ("influxdb", {"server": HERE, "parameters": TOKEN}, POINT),
+}
+
+
+def check_secret(api, path, keys):
+    """Nobody gets it, and its mask stands for it at the same server only."""
+    shown, viewed = api.get(path), json.dumps(api.role("viewer").get(path))
+    assert MASK in json.dumps(shown) and "the-secret" not in json.dumps(shown) + viewed and HERE in viewed
+    edited = {name: shown[name] for name in keys} | {"description": "edited"}
+    api.put(path, edited)
+    moved = json.loads(json.dumps(edited).replace(HERE, ELSEWHERE))
+    assert "send the secret itself" in api.put(path, moved, 400)["message"]
+
+
+@pytest.mark.parametrize("name", SERVERS)
+def test_a_database_s_secret_is_masked_and_kept_in_each_form(api, name):
+    kind, connector, parameters = SERVERS[name]
+    api.post("connectors", {"type": kind, "name": name, **connector}, 201)
+    check_secret(api, f"connectors/{kind}:{name}", connector)
+    nested = connector.get("parameters", {})
+    flat = {key: value for key, value in connector.items() if key != "parameters"} | nested
+    # The secret stands beside the mapping that names the server.
+    secrets = {key: value for key, value in nested.items() if value == "the-secret"}
+    split = connector | secrets | {"parameters": {key: nested[key] for key in nested.keys() - secrets.keys()}}
+    for number, inline in enumerate([flat, connector, split]):
+        rule = f"{name}-{number}"
+        api.post("rules", {"id": rule, "sql": SQL, "enable": False, "actions": [{kind: inline | parameters}]}, 201)
+        check_secret(api, f"rules/{rule}", ["actions"])
