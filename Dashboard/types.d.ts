@@ -147,6 +147,21 @@ interface FormKey {
   default?: string;
   required?: boolean;
   secret?: boolean;
+  /** Shown at once; the others are folded. */
+  main?: boolean;
+  multiline?: boolean;
+  /** It applies only while the key beside it has one of these values, or none. */
+  only?: { key: string; values: string[]; default?: string };
+}
+interface ActionType {
+  name: string;
+  aliases: string[];
+  title: string;
+  summary: string;
+  /** The key of a new inline action; absent if the type has no inline form. */
+  inline?: string;
+  offered: boolean;
+  testable: boolean;
 }
 type Forms = Record<string, FormKey[]>;
 

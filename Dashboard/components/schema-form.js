@@ -8,14 +8,7 @@ import { field, input, passwordInput, select, textArea } from "./form.js";
 import { fold } from "./layout.js";
 
 /** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
-
-/** These and the required keys are shown at once; the others are folded. */
-const MAIN_KEYS = new Set(
-  "url method headers body payload qos retain username password message parameters trigger events deliveries retention format".split(
-    " ",
-  ),
-);
-const LONG_TEXTS = new Set(["sql", "template", "payload"]);
+/** @typedef {{ parent: string[], prefix: string, omit: string[], isOpen: boolean, updates: (() => void)[] }} Place */
 
 const lines = (/** @type {string} */ text) =>
   text
@@ -25,6 +18,20 @@ const lines = (/** @type {string} */ text) =>
 const asJSON = (/** @type {unknown} */ value) =>
   typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
 
+/**
+ * An item of a list is one line. One that a line cannot hold as it is becomes a JSON string.
+ * @param {unknown} item
+ */
+function lineOf(item) {
+  const text = String(item);
+  return !text || /^[\s"]|\s$|[\n\r]/.test(text) ? JSON.stringify(text) : text;
+}
+
+/** @param {string} line */
+function itemOf(line) {
+  return /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u.test(line) ? JSON.parse(line) : line;
+}
+
 /** @type {Record<string, Codec>} by a key's kind */
 export const CODECS = {
   text: { read: asJSON, write: (text) => text.trim() },
@@ -32,7 +39,10 @@ export const CODECS = {
   choice: { read: String, write: String },
   number: { read: String, write: (text) => (/^-?\d{1,15}(\.\d+)?$/.test(text.trim()) ? Number(text) : text.trim()) },
   boolean: { read: String, write: (text) => text && text === "true" },
-  list: { read: (items) => [items].flat().join("\n"), write: (text) => text.trim() && lines(text) },
+  list: {
+    read: (items) => [items].flat().map(lineOf).join("\n"),
+    write: (text) => text.trim() && lines(text).map(itemOf),
+  },
   map: {
     read: (map) =>
       Object.entries(map)
@@ -85,20 +95,22 @@ export function locate(definition, parent, { name, aliases = [] }) {
  * @param {unknown} value
  * @returns {[import("./form.js").Control, Codec]}
  */
-function controlFor({ name, kind, choices = ["true", "false"], default: preset = "", secret }, value) {
+function controlFor(key, value) {
+  const { kind, choices = ["true", "false"], default: preset = "", required, secret, multiline } = key;
   const attributes = { class: "mono", placeholder: preset };
   if (kind === "boolean" || kind === "choice") {
     // A stored value may be spelled otherwise, or be a reference.
     const words = [...new Set([...choices, ...(value == null ? [] : [String(value)])])];
-    const unset = preset ? t("Default: {value}", { value: preset }) : t("Default");
+    const unset = preset ? t("Default: {value}", { value: preset }) : required ? t("Choose") : t("Default");
     return [select([["", unset], ...words.map((word) => [word, word])], null), CODECS[kind]];
   }
   if (secret) return [passwordInput(attributes), CODECS.verbatim];
-  if (kind === "list") return [textArea("", { rows: 2, placeholder: t("One per line") }), CODECS.list];
+  const rows = multiline ? 4 : 2;
+  if (kind === "list") return [textArea("", { rows, placeholder: t("One per line") }), CODECS.list];
   if (kind === "map") return [textArea("", { rows: 2, placeholder: t("name: value, one per line") }), CODECS.map];
   if (kind === "any" || kind === "group" || (value && typeof value === "object"))
     return [textArea("", { rows: 2 }), CODECS.any];
-  if (LONG_TEXTS.has(name)) return [textArea("", { rows: 2, placeholder: preset }), CODECS.verbatim];
+  if (multiline) return [textArea("", { rows, placeholder: preset }), CODECS.verbatim];
   return [input(attributes), CODECS[kind]];
 }
 
@@ -112,12 +124,32 @@ function hint(doc, isRequired) {
 }
 
 /**
+ * Shows a field only while another key's choice makes it apply. A written value stays until that choice changes.
+ * @param {HTMLElement} element
+ * @param {() => boolean} applies
+ * @param {boolean} isWritten
+ * @param {(applies: boolean) => void} store puts the field's value into the definition, or takes it out
+ * @returns {() => void} to be called after each edit
+ */
+function followChoice(element, applies, isWritten, store) {
+  let applied = applies();
+  element.hidden = !applied && !isWritten;
+  return () => {
+    if (applied === applies()) return;
+    applied = !applied;
+    element.hidden = !applied;
+    store(applied);
+  };
+}
+
+/**
  * @param {FormKey[]} keys
  * @param {Definition} definition
- * @param {{ parent: string[], prefix: string, omit: string[], isOpen: boolean }} place
+ * @param {Place} place
  * @returns {Child}
  */
-function section(keys, definition, { parent, prefix, omit, isOpen }) {
+function section(keys, definition, place) {
+  const { parent, prefix, omit, isOpen } = place;
   /** @type {[Child[], Child[]]} */
   const [plain, groups] = [[], []];
   for (const key of keys) {
@@ -126,7 +158,7 @@ function section(keys, definition, { parent, prefix, omit, isOpen }) {
     if (omit.includes(label)) continue;
     // A group may be written as its shorthand.
     if (key.fields && (value == null || (typeof value === "object" && !Array.isArray(value)))) {
-      const members = section(key.fields, definition, { parent: path, prefix: `${label}.`, omit, isOpen });
+      const members = section(key.fields, definition, { ...place, parent: path, prefix: `${label}.` });
       groups.push(
         isOpen
           ? members
@@ -135,7 +167,16 @@ function section(keys, definition, { parent, prefix, omit, isOpen }) {
       continue;
     }
     const [control, codec] = controlFor(key, value);
-    plain.push(field(label, bound(control, definition, path, codec), hint(key.doc, key.required)));
+    const element = field(label, bound(control, definition, path, codec), hint(key.doc, key.required));
+    plain.push(element);
+    const { only } = key;
+    if (!only) continue;
+    const applies = () => {
+      const chosen = read(definition, locate(definition, parent, { name: only.key })) ?? only.default;
+      return chosen == null || only.values.includes(String(chosen).toLowerCase());
+    };
+    const store = (/** @type {boolean} */ isOn) => write(definition, path, isOn ? codec.write(control.value) : "");
+    place.updates.push(followChoice(element, applies, value != null, store));
   }
   return [
     plain.length > 0 && h("div", { class: "fields keys" }, plain),
@@ -148,9 +189,10 @@ function section(keys, definition, { parent, prefix, omit, isOpen }) {
  * @param {FormKey[]} keys
  * @param {Definition} definition
  * @param {string[]} omit keys such as `retry.max`, for which the caller has its own fields
+ * @param {(() => void)[]} updates gets what must be called after each edit
  */
-export function foldedFields(keys, definition, omit) {
-  return section(keys, definition, { parent: [], prefix: "", omit, isOpen: false });
+export function foldedFields(keys, definition, omit, updates = []) {
+  return section(keys, definition, { parent: [], prefix: "", omit, isOpen: false, updates });
 }
 
 /**
@@ -160,11 +202,14 @@ export function foldedFields(keys, definition, omit) {
  * @param {string[]} omit
  */
 export function schemaFields(keys, definition, omit = []) {
-  const isMain = (/** @type {FormKey} */ key) => key.required || MAIN_KEYS.has(key.name);
-  const [main, rest] = [keys.filter(isMain), keys.filter((key) => !isMain(key))];
+  const [main, rest] = [keys.filter((key) => key.main), keys.filter((key) => !key.main)];
   main.sort((one, other) => Number(!!other.required) - Number(!!one.required));
-  return [
-    section(main, definition, { parent: [], prefix: "", omit, isOpen: true }),
-    rest.length > 0 && fold(t("All options"), foldedFields(rest, definition, omit)),
-  ];
+  /** @type {(() => void)[]} */
+  const updates = [];
+  return h(
+    "div",
+    { class: "stack", oninput: () => updates.forEach((update) => update()) },
+    section(main, definition, { parent: [], prefix: "", omit, isOpen: true, updates }),
+    rest.length > 0 && fold(t("All options"), foldedFields(rest, definition, omit, updates)),
+  );
 }

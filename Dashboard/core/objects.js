@@ -1,13 +1,7 @@
 // Rules, actions, connectors, webhooks and archives as they are written.
 
+import { findType, loadActionTypes } from "./action-types.js";
 import { get, operate } from "./api.js";
-
-/** The other names of action types. */
-const TYPE_ALIASES = new Map([
-  ["webhook", "http"],
-  ["kafka", "kafka_producer"],
-  ["timescale", "pgsql"],
-]);
 
 /**
  * @param {string} kind
@@ -37,11 +31,13 @@ export function listObjects(kinds, signal) {
 }
 
 /**
+ * Loads the types of actions too.
  * @param {AbortSignal} signal
  * @returns {Promise<Forms>}
  */
-export function loadForms(signal) {
-  return get("rule_forms", {}, signal);
+export async function loadForms(signal) {
+  const [forms] = await Promise.all([get("rule_forms", {}, signal), loadActionTypes(signal)]);
+  return forms;
 }
 
 /**
@@ -72,7 +68,7 @@ export function shortFormSink(kind, name, type = kind === "webhook" ? "http" : "
  */
 export function referenceOf(item) {
   const id = typeof item === "string" ? item : item.use;
-  return id?.replace(/^\w+/, (/** @type {string} */ type) => TYPE_ALIASES.get(type) ?? type);
+  return id?.replace(/^\w+/, (/** @type {string} */ type) => findType(type)?.name ?? type);
 }
 
 /**
@@ -81,7 +77,7 @@ export function referenceOf(item) {
  * @param {Forms} forms
  */
 export function inlineFormOf(item, forms) {
-  const found = Object.keys(item).map((key) => ({ key, type: TYPE_ALIASES.get(key) ?? key }));
+  const found = Object.keys(item).map((key) => ({ key, type: findType(key)?.name ?? key }));
   return found.find(({ type }) => forms[`inline:${type}`]);
 }
 

@@ -151,12 +151,6 @@ export function outcome(code) {
   return outcomes[code] ?? ["neutral", code];
 }
 
-/** @param {string} type */
-export function actionType(type) {
-  const names = { http: "Webhook", pgsql: "PostgreSQL", kafka_producer: "Kafka", mqtt: "MQTT" };
-  return lookUp({ ...names, file: t("File"), console: t("Console"), archive: t("Archive") }, type);
-}
-
 /** @param {string} role */
 export function roleName(role) {
   return lookUp({ administrator: t("Administrator"), viewer: t("Viewer"), publisher: t("Publisher") }, role);

@@ -184,4 +184,21 @@ const HEALTH_REASONS = {
   health_offline: "客户端已离线。",
 };
 
-export default { ...ALARMS, ...DIAGNOSTICS, ...RULE_ERRORS, ...HEALTH_REASONS };
+/** A type without a title here keeps the node's. */
+const ACTION_TYPES = {
+  type_http_summary: "以 HTTP 请求发送记录。",
+  type_pgsql_summary: "在 PostgreSQL 或 TimescaleDB 中为每条记录执行一条 SQL 语句。",
+  type_mysql_summary: "在 MySQL 或 MariaDB 中为每条记录执行一条 SQL 语句。",
+  type_redis_summary: "为每条记录执行一条 Redis 命令。",
+  type_influxdb_summary: "以行协议将每条记录写入 InfluxDB。",
+  type_kafka_producer_summary: "为每条记录生产一条 Kafka 消息。",
+  type_mqtt_summary: "将每条记录发布到另一个 MQTT 服务器。",
+  type_file: "文件",
+  type_file_summary: "将每条记录追加到节点上的文件。",
+  type_disk_log: "磁盘日志",
+  type_disk_log_summary: "将每条记录追加到轮转的文件，使用 EMQX 的配置项。",
+  type_archive: "消息归档",
+  type_archive_summary: "保存记录，以供搜索和重放。",
+};
+
+export default { ...ALARMS, ...DIAGNOSTICS, ...RULE_ERRORS, ...HEALTH_REASONS, ...ACTION_TYPES };

@@ -166,6 +166,7 @@ export default {
   "Check access": "检查权限",
   "Check the client id, or choose a longer period.": "请检查客户端 ID，或选择更长的时间段。",
   "Checked with the client's session. Its user: {name}.": "已按该客户端的会话检查。其用户：{name}。",
+  Choose: "请选择",
   "Choose a trigger and a URL, and messages arrive in your application.":
     "选择触发器并填写 URL，消息就会送达你的应用。",
   Client: "客户端",
@@ -507,6 +508,7 @@ export default {
   "No row: INCASE filtered out every element.": "无输出：所有元素均未通过 INCASE。",
   "No row: the condition filtered it out.": "无输出：未通过条件。",
   "No row: the rule needs further messages.": "没有输出行：该规则还需要更多消息。",
+  "Test connection": "测试连接",
   "The broker refuses the message before any rule sees it.": "Broker 会在任何规则处理之前拒绝该消息。",
   "No rule applies, so the default decides.": "没有规则匹配，按默认设置处理。",
   "No rule matched its topic.": "没有规则命中其主题。",
@@ -851,6 +853,7 @@ export default {
   "The clients of {nodes} could not be counted.": "无法统计 {nodes} 上的客户端。",
   "The cluster has no quorum": "集群没有多数派",
   "the connection closed without a DISCONNECT": "连接关闭，未收到 DISCONNECT",
+  "The connection works. No row was sent.": "连接正常，未发送任何记录。",
   "The connector changes for these too: {names}.": "连接器的修改也会影响：{names}。",
   "The copy has the same settings and secrets. It is disabled until you enable it.":
     "副本具有相同的设置和密钥，在你启用之前保持停用。",

@@ -1,5 +1,6 @@
 // One action, however it is defined: its state, and tabs for its deliveries, past requests, dead letters and settings.
 
+import { loadActionTypes, typeTitle } from "../core/action-types.js";
 import { get, session } from "../core/api.js";
 import { h, joined, replace } from "../core/dom.js";
 import { duration, number } from "../core/format.js";
@@ -7,7 +8,6 @@ import { t } from "../core/i18n.js";
 import { shortFormSink } from "../core/objects.js";
 import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
-import { actionType } from "../core/vocabulary.js";
 import { healthNotice } from "../components/health.js";
 import { figure, pageHeader, tabs } from "../components/layout.js";
 import { ruleLink } from "../components/links.js";
@@ -41,7 +41,7 @@ function header(sink, current, refresh) {
         "span",
         { class: "row" },
         sinkState(sink),
-        h("span", {}, actionType(sink.type)),
+        h("span", {}, typeTitle(sink.type)),
         sink.url && h("span", { class: "mono" }, sink.url),
         rules.length > 0 && h("span", {}, t("Rules"), " ", joined(rules.map(ruleLink), ", ")),
         sink.senders && h("span", {}, t("Sent by {nodes}", { nodes: sink.senders.join(", ") })),
@@ -80,7 +80,7 @@ export async function render(page) {
   const load = (/** @type {AbortSignal} */ signal) =>
     /** @type {Promise<Sink>} */ (get(`sinks/${encodeURIComponent(id)}`, {}, signal));
   replace(page.root, loadingState());
-  const sink = await load(page.signal);
+  const [sink] = await Promise.all([load(page.signal), loadActionTypes(page.signal)]);
   const settings = tab === "settings" && (await (await import("./action/settings.js")).settingsOf(sink, page.signal));
   let latest = sink;
   // Only an action that sends to a server has a URL, and requests.

@@ -1,5 +1,6 @@
 // All actions that queue rows, and their dead letters.
 
+import { actionTypes, loadActionTypes, typeTitle } from "../core/action-types.js";
 import { get, session } from "../core/api.js";
 import { h, replace } from "../core/dom.js";
 import { number } from "../core/format.js";
@@ -7,7 +8,6 @@ import { t } from "../core/i18n.js";
 import { ownerOf } from "../core/objects.js";
 import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
-import { actionType } from "../core/vocabulary.js";
 import { enableSwitch } from "../components/changes.js";
 import { filterBar, searchInput, select } from "../components/form.js";
 import { healthFilter } from "../components/health.js";
@@ -15,11 +15,9 @@ import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { failureCount, originLabel, ruleLink, sinkLink } from "../components/links.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
-import { emptyState } from "../components/states.js";
+import { emptyState, loadingState } from "../components/states.js";
 import { pagedTable } from "../components/table.js";
 import { deadLetterGroups } from "./action/dead-letters.js";
-
-const TYPES = ["http", "pgsql", "kafka_producer", "mqtt", "file", "archive"];
 
 /**
  * An inline action runs when its rule does.
@@ -37,7 +35,9 @@ function deadLetters({ id, dead_letters: count }) {
 }
 
 /** @param {Page} page */
-export function render(page) {
+export async function render(page) {
+  replace(page.root, loadingState());
+  await loadActionTypes(page.signal);
   if (currentRoute().name === "webhooks") page.query.set("type", "http");
   const newWebhook = () =>
     session.isAdministrator &&
@@ -52,7 +52,7 @@ export function render(page) {
         sink.url && h("small", { class: "clip muted below" }, sink.url),
       ],
     ],
-    [t("Type"), (sink) => actionType(sink.type), "wide"],
+    [t("Type"), (sink) => typeTitle(sink.type), "wide"],
     [t("Health"), sinkState],
     [t("Queued"), (sink) => backlogCount(sink.queued), "number"],
     [t("Delivered"), (sink) => number(sink.success), "number wide"],
@@ -77,7 +77,7 @@ export function render(page) {
             newWebhook(),
           ),
   });
-  const types = select([["", t("Any type")], ...TYPES.map((type) => [type, actionType(type)])], "", {
+  const types = select([["", t("Any type")], ...actionTypes().map(({ name }) => [name, typeTitle(name)])], "", {
     name: "type",
     "aria-label": t("Type"),
   });

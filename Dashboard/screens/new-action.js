@@ -1,16 +1,14 @@
 // The forms that create a webhook, an archive or a named action.
 
-import { replace } from "../core/dom.js";
+import { actionTypes, typeSummary, typeTitle } from "../core/action-types.js";
+import { h, replace } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { loadForms } from "../core/objects.js";
 import { currentRoute, href } from "../core/router.js";
-import { actionType } from "../core/vocabulary.js";
 import { pageHeader, tabs } from "../components/layout.js";
 import { loadingState } from "../components/states.js";
 import { archiveEditor, namedEditor } from "./action/editors.js";
 import { webhookEditor } from "./action/webhook.js";
-
-const TYPES = ["http", "pgsql", "kafka_producer", "mqtt", "file"];
 
 /** @param {Page} page */
 export async function render({ root, query, signal }) {
@@ -28,12 +26,14 @@ export async function render({ root, query, signal }) {
     const definition = { trigger: query.get("topic") ?? "#", retention: { max_age: "7d", max_bytes: "10GB" } };
     replace(root, pageHeader(t("New archive"), { parent }), archiveEditor(blank(definition), context));
   } else {
-    const type = TYPES.find((known) => known === query.get("type")) ?? TYPES[0];
-    const editor = await namedEditor(blank({}, type), context);
+    const types = actionTypes().filter(({ offered }) => offered);
+    const type = types.find(({ name }) => name === query.get("type")) ?? types[0];
+    const editor = await namedEditor(blank({}, type.name), context);
     replace(
       root,
       pageHeader(t("New action"), { parent, summary: t("Any number of rules can send their rows to it.") }),
-      tabs(TYPES.map((other) => [actionType(other), href("new-action", "", { type: other }), other === type])),
+      tabs(types.map(({ name }) => [typeTitle(name), href("new-action", "", { type: name }), name === type.name])),
+      h("p", { class: "muted" }, typeSummary(type)),
       editor,
     );
   }

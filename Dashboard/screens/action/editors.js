@@ -7,6 +7,7 @@ import { t } from "../../core/i18n.js";
 import { indexOfInline, keyOf, listObjects, shortFormSink } from "../../core/objects.js";
 import { href, reopen } from "../../core/router.js";
 import { change, draftControls } from "../../components/changes.js";
+import { withConnectionTest } from "../../components/connection-test.js";
 import { field, form, guardedSave, input, onEdit, select } from "../../components/form.js";
 import { card, padded } from "../../components/layout.js";
 import { bound, schemaFields } from "../../components/schema-form.js";
@@ -104,16 +105,17 @@ export function inlineEditor(rule, position, { forms, signal }) {
       name: rule.name,
     };
   };
-  return settingsForm(rule, draft, itemFields(draft.value, forms).fields, outcome, signal);
+  return settingsForm(rule, draft, itemFields(draft.value, forms, rule.name).fields, outcome, signal);
 }
 
 /**
- * Chooses an action's connector, and edits it.
+ * Chooses an action's connector, edits it and tests it.
+ * @param {string} type
  * @param {{ action: Definition, connector: Definition, connectorRevision?: string }} value
  * @param {StoredObject[]} connectors
  * @param {FormKey[]} keys
  */
-function connectorFields(value, connectors, keys) {
+function connectorFields(type, value, connectors, keys) {
   const fields = h("div", { class: "stack" }, schemaFields(keys, value.connector));
   const chosen = select(
     [["", t("A new connector")], ...connectors.map(({ name }) => [name, name])],
@@ -125,11 +127,9 @@ function connectorFields(value, connectors, keys) {
     Object.assign(value, { connector: structuredClone(found?.definition ?? {}), connectorRevision: found?.revision });
     replace(fields, schemaFields(keys, value.connector));
   };
-  return [
-    field(t("Connector"), chosen, t("The server. A change of its settings applies to all actions that use it.")),
-    fields,
-    h("h2", {}, t("Action")),
-  ];
+  const hint = t("The server. A change of its settings applies to all actions that use it.");
+  const draft = () => ({ key: keyOf("connector", chosen.value || "new", type), definition: value.connector });
+  return [withConnectionTest(type, [field(t("Connector"), chosen, hint), fields], draft), h("h2", {}, t("Action"))];
 }
 
 /**
@@ -191,7 +191,7 @@ export async function namedEditor(action, { forms, signal }) {
   };
   const fields = [
     nameField(action, value),
-    connectorKeys && connectorFields(value, connectors, connectorKeys),
+    connectorKeys && connectorFields(type, value, connectors, connectorKeys),
     schemaFields(forms[`action:${type}`], value.action, ["connector", "enable"]),
   ];
   return settingsForm(action, draft, fields, outcome, signal);

@@ -1,9 +1,10 @@
 // The fields of one entry of a rule's `actions`, in whichever form it is written.
 
+import { typeTitle } from "../../core/action-types.js";
 import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
-import { inlineFormOf, referenceOf } from "../../core/objects.js";
-import { actionType } from "../../core/vocabulary.js";
+import { inlineFormOf, keyOf, referenceOf } from "../../core/objects.js";
+import { withConnectionTest } from "../../components/connection-test.js";
 import { field, input } from "../../components/form.js";
 import { sinkLink } from "../../components/links.js";
 import { bound, schemaFields } from "../../components/schema-form.js";
@@ -22,13 +23,14 @@ function mappingFields(item, key, keys) {
 /**
  * @param {ActionItem} item edited in place
  * @param {Forms} forms
+ * @param {string} ruleId empty for a new rule
  * @returns {{ title: Child, fields: Child }}
  */
-export function itemFields(item, forms) {
+export function itemFields(item, forms, ruleId = "") {
   const reference = referenceOf(item);
   if (typeof item === "string" || reference) {
     const title = [
-      actionType(reference?.split(":")[0] ?? ""),
+      typeTitle(reference?.split(":")[0] ?? ""),
       " ",
       sinkLink(reference ?? "", reference?.replace(/^\w+:/, "")),
     ];
@@ -36,8 +38,9 @@ export function itemFields(item, forms) {
   }
   const inline = inlineFormOf(item, forms);
   if (inline) {
-    const fields = [mappingFields(item, inline.key, forms[`inline:${inline.type}`]), condition(item)];
-    return { title: actionType(inline.type), fields };
+    const fields = mappingFields(item, inline.key, forms[`inline:${inline.type}`]);
+    const draft = () => ({ key: keyOf("rule", ruleId), definition: { actions: [item] } });
+    return { title: typeTitle(inline.type), fields: [withConnectionTest(inline.type, fields, draft), condition(item)] };
   }
   if (item.function === "republish" || "republish" in item) {
     return {

@@ -1,25 +1,27 @@
 // Edits a rule's actions.
 
+import { actionTypes, typeSummary, typeTitle } from "../../core/action-types.js";
 import { get } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { indexOfInline, loadObject, ownerOf } from "../../core/objects.js";
-import { actionType } from "../../core/vocabulary.js";
 import { askForName } from "../../components/changes.js";
 import { openDialog } from "../../components/dialog.js";
 import { button, field, select } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 import { itemFields } from "./action-fields.js";
 
-/** @returns {[label: string, item: Definition][]} */
+/** @returns {{ label: string, summary?: string, item: Definition }[]} */
 function templates() {
-  /** @type {[string, Definition][]} */
-  const servers = ["pgsql", "kafka_producer", "mqtt", "file"].map((type) => [actionType(type), { [type]: {} }]);
+  const inline = actionTypes().flatMap((type) =>
+    type.offered && type.inline
+      ? [{ label: typeTitle(type.name), summary: typeSummary(type), item: { [type.inline]: {} } }]
+      : [],
+  );
   return [
-    ["Webhook", { webhook: {} }],
-    [t("Republish"), { function: "republish", args: { payload: "${.}" } }],
-    ...servers,
-    [t("Console"), { function: "console" }],
+    ...inline,
+    { label: t("Republish"), item: { function: "republish", args: { payload: "${.}" } } },
+    { label: t("Console"), item: { function: "console" } },
   ];
 }
 
@@ -65,14 +67,14 @@ async function chooseAction(ruleId, add) {
     add(item);
   };
   const existing = select(
-    sinks.map(({ name, type }, index) => [String(index), `${name} (${actionType(type)})`]),
+    sinks.map(({ name, type }, index) => [String(index), `${name} (${typeTitle(type)})`]),
     null,
   );
   const dialog = openDialog(t("Add an action"), [
     h(
       "div",
       { class: "row" },
-      templates().map(([label, item]) => button(label, () => use(item))),
+      templates().map(({ label, summary, item }) => button(label, () => use(item), { title: summary })),
     ),
     sinks.length > 0 &&
       h(
@@ -95,7 +97,7 @@ export function actionsEditor(actions, { ruleId, forms, onChange }) {
     replace(
       element,
       actions.map((action, index) => {
-        const { title, fields } = itemFields(action, forms);
+        const { title, fields } = itemFields(action, forms, ruleId);
         const remove = () => change(() => actions.splice(index, 1));
         const label = t("Remove action {n}", { n: index + 1 });
         const heading = h(
