@@ -108,7 +108,7 @@ package struct ActionDefinition: Sendable {
 }
 
 package struct SourceDefinition: Sendable {
-    package let source: MQTTSource
+    package let source: any MessageSource
     package let connectorID: String
     /// Its connector's included.
     package let content: DefinitionContent

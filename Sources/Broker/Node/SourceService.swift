@@ -86,9 +86,7 @@ final class SourceService: Sendable {
         let read = rules.active.bySource
         return state.withLock { $0.definitions }.filter { $0.source.isEnabled && read[$0.id] != nil }.compactMap {
             definition in
-            definition.source.connector.clientCertificateFile.map {
-                CertificateUser("source:\(definition.id)", .file($0))
-            }
+            definition.source.clientCertificateFile.map { CertificateUser("source:\(definition.id)", .file($0)) }
         }
     }
 

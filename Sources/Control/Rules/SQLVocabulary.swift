@@ -2,6 +2,7 @@ import Buffers
 package import JSONTree
 import RuleEngine
 import RuleFiles
+import Sinks
 
 /// The events and functions of rule SQL, for editors.
 package enum SQLVocabulary {
@@ -24,14 +25,18 @@ package enum SQLVocabulary {
     package static var events: [Event] {
         EventName.allCases.map {
             Event(
-                event: $0.rawValue, topic: $0 == .bridgeMessage ? "$bridges/mqtt:*" : $0.topics.first, title: title($0),
-                columns: $0.columns,
+                event: $0.rawValue, topic: topic($0), title: title($0), columns: $0.columns,
                 example: EventExample.columns(of: $0, nowNanoseconds: WallClock.microseconds * 1000))
         }
     }
 
     package static var functions: [Function] {
         FunctionTable.all.map { Function(name: $0.name, signature: FunctionReference.signature($0), doc: $0.doc) }
+    }
+
+    private static func topic(_ event: EventName) -> String? {
+        guard let source = SourceRegistry.all.first(where: { $0.event == event }) else { return event.topics.first }
+        return "\(RuleTopic.sourcePrefix)\(source.typeName):*"
     }
 
     private static func title(_ event: EventName) -> String {

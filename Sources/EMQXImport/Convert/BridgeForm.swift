@@ -1,5 +1,4 @@
 import EMQXSyntax
-import Sinks
 
 /// A bridge of EMQX 5.0 to 5.4, taken apart into the objects of later versions, all with its name.
 struct BridgeForm {
@@ -19,7 +18,7 @@ struct BridgeForm {
             let producer = connector.take("producer")
             action["parameters"] = connector.take("kafka") ?? connector.take("parameters") ?? producer?["kafka"]
             action["local_topic"] = action["local_topic"] ?? producer?["mqtt"]?["topic"]
-        case MQTTSource.typeName:
+        case "mqtt":
             if let ingress = connector.take("ingress")?.unlessBlank {
                 source = .map([
                     "connector": .text(name), "enable": action["enable"], "parameters": ingress["remote"],

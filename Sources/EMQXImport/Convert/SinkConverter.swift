@@ -128,8 +128,9 @@ final class SinkConverter {
 
     /// A source's `local` republishes its messages without a rule.
     private func addSource(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
-        guard type == MQTTSource.typeName else {
-            draft.blockers.append("Sluice has only MQTT sources.")
+        guard let fields = SourceRegistry.type(named: type)?.fields else {
+            let titles = SourceRegistry.all.map { $0.title }
+            draft.blockers.append("Sluice has only \(titles.joined(separator: " and ")) sources.")
             return draft.reject()
         }
         var source = original
@@ -146,7 +147,7 @@ final class SinkConverter {
         }
         ServerOptions.simplify(
             source: &source, connector: connectors["connector:\(type):\(source["connector"]?.text ?? "")"], draft)
-        object.value = draft.convert(source, by: MQTTSource.fields, Self.policy)
+        object.value = draft.convert(source, by: fields, Self.policy)
         objects.append(object)
     }
 

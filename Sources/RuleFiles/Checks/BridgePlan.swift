@@ -54,7 +54,7 @@ package struct BridgePlan {
     // MARK: Sources
 
     private mutating func add(_ added: SourceDefinition) {
-        let source = added.source
+        guard let source = added.source as? MQTTSource else { return }
         let readers = definition.rules.filter { $0.isEnabled && $0.compiled.sources.contains(source.id) }
         let member = MQTTSessionPlan.Source(
             source, isRunning: source.isEnabled && !readers.isEmpty,
@@ -236,9 +236,11 @@ extension RuleDefinition {
 }
 
 extension RuleSetDefinition {
-    /// The enabled sources that the rule reads.
+    var mqttSources: [MQTTSource] { sources.compactMap { $0.source as? MQTTSource } }
+
+    /// The enabled MQTT sources that the rule reads.
     func sources(of rule: RuleDefinition) -> [MQTTSource] {
-        sources.map(\.source).filter { $0.isEnabled && rule.compiled.sources.contains($0.id) }
+        mqttSources.filter { $0.isEnabled && rule.compiled.sources.contains($0.id) }
     }
 
     /// What `${topic}` can be, if the statement selects the column as it is.

@@ -156,7 +156,7 @@ struct RepublishCycle {
         let message: String
         if let source = cycle.compactMap(\.source).first {
             message = "bridged messages can come back through the source \(source) and loop: \(names)"
-            let isNoLocal = definition.sources.contains { $0.source.id == source && $0.source.isNoLocal }
+            let isNoLocal = definition.mqttSources.contains { $0.id == source && $0.isNoLocal }
             hint +=
                 isNoLocal
                 ? "; no_local needs one connection, so give the action and the source one connector and clientid"

@@ -29,16 +29,20 @@ enum UseCheck {
     ///   - objects: the connectors, actions and sources.
     ///   - used: the ids of the actions and sources that are named, as ``RawObject/id`` has them.
     static func unused(_ objects: [RawObject], used: Set<String>) -> [ConfigProblem] {
-        let connected = Set(
-            objects.filter { $0.kind != .connector }.compactMap {
-                SinkRegistry.type(named: $0.type)?.connectorReference(in: $0.node)
-            }
-            .map { "\($0.type):\($0.node.text ?? "")" })
+        let connected = Set(objects.compactMap(connectorReference).map { "\($0.type):\($0.node.text ?? "")" })
         return objects.filter { $0.owner == nil && !($0.kind == .connector ? connected : used).contains($0.id) }.map {
             let user = $0.kind == .connector ? "action" : "rule"
             return $0.key.problem(
                 .unusedDefinition, "no \(user) uses the \($0.kind.rawValue) \"\($0.type):\($0.name)\"",
                 severity: .warning)
+        }
+    }
+
+    private static func connectorReference(of object: RawObject) -> ConnectorReference? {
+        switch object.kind {
+        case .action: SinkRegistry.type(named: object.type)?.connectorReference(in: object.node)
+        case .source: SourceRegistry.type(named: object.type)?.connectorReference(in: object.node)
+        default: nil
         }
     }
 }

@@ -301,12 +301,13 @@ package struct RuleFileLoader {
     }
 
     private mutating func readSource(_ object: RawObject, _ connectors: DeclaredNames) {
+        guard let type = SourceRegistry.type(named: object.type) else { return }
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
         let node = interpolated(object, &missing)
         missing.forEach { context.report($0) }
-        let values = MQTTSource.fields.read(node, &context)
-        let reference = SinkRegistry.type(named: object.type)?.connectorReference(in: node)
+        let values = type.fields.read(node, &context)
+        let reference = type.connectorReference(in: node)
         let connector = reference.flatMap { self.connector($0, connectors, &context) }
         problems += context.problems
         let errors = context.problems.filter { $0.severity == .error }
@@ -314,7 +315,7 @@ package struct RuleFileLoader {
             let inherited = result.broken["connector:\(object.type):\(reference?.node.text ?? "")"] ?? []
             return result.broken[object.id] = errors.isEmpty ? inherited : errors
         }
-        let source = MQTTSource(name: object.name, values, connector: connector.values)
+        let source = type.init(name: object.name, values, connector: connector.values)
         problems += source.warnings
         result.definition.sources.append(
             SourceDefinition(
@@ -371,7 +372,8 @@ package struct RuleFileLoader {
             _ = SinkRegistry.connector(named: object.type)?.fields.read(interpolated(object, &problems), &context)
         case .action:
             _ = SinkRegistry.type(named: object.type)?.actionFields.read(interpolated(object, &problems), &context)
-        case .source: _ = MQTTSource.fields.read(interpolated(object, &problems), &context)
+        case .source:
+            _ = SourceRegistry.type(named: object.type)?.fields.read(interpolated(object, &problems), &context)
         case .webhook, .archive: _ = RootSugar.rule(object, &context)
         }
         problems += context.problems

@@ -15,16 +15,18 @@ package struct RuleObjectDocument: Sendable {
             switch self {
             case .action: SinkRegistry.names
             case .connector: SinkRegistry.connectors.map(\.name)
-            case .source: [MQTTSource.typeName]
+            case .source: SourceRegistry.all.map { $0.typeName }
             case .rule, .webhook, .archive: []
             }
         }
 
         /// The one of ``typeNames`` that a name or an alias means.
         package func typeName(_ written: String) -> String? {
-            guard self != .source else { return typeNames.first { $0 == written } }
-            return self == .connector
-                ? SinkRegistry.connector(named: written)?.name : SinkRegistry.type(named: written)?.name
+            switch self {
+            case .connector: SinkRegistry.connector(named: written)?.name
+            case .source: SourceRegistry.type(named: written)?.typeName
+            default: SinkRegistry.type(named: written)?.name
+            }
         }
     }
 

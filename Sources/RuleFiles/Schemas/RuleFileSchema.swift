@@ -62,7 +62,9 @@ package enum RuleFileSchema {
 
     private static var roots: FieldSet {
         let rules = key("rules", .map(rule), "Rules by id.")
-        let sources = key(MQTTSource.typeName, .map(.object(MQTTSource.fields)), "MQTT sources by name.")
+        let sources = SourceRegistry.all.map {
+            key($0.typeName, .map(.object($0.fields)), "\($0.title) sources by name.")
+        }
         let schemas = key("schemas", .map(.object(SchemaFields.all)), "Protobuf and JSON schemas by name.")
         let validations = key("validations", .list(.object(ValidationFields.all)), "Run in this order.")
         return FieldSet(
@@ -81,7 +83,7 @@ package enum RuleFileSchema {
                 key(
                     "schema_validation", .object(named: "schema_validation", [validations]),
                     "EMQX's checks of messages."),
-                key("sources", .object(named: "sources", [sources]), "Subscriptions to other brokers, by type."),
+                key("sources", .object(named: "sources", sources), "Subscriptions to other brokers, by type."),
                 rules,
             ] + sinks { .map($0) })
     }

@@ -1,11 +1,14 @@
 package import ConfigSchema
 import MQTTCodec
 import RowQueue
+package import RuleEngine
 import Topics
 
 /// `sources.mqtt.<name>`: a subscription at another broker. [EMQX mqtt source]
-package struct MQTTSource: Sendable {
+package struct MQTTSource: MessageSource {
     package static let typeName = "mqtt"
+    package static let title = "MQTT"
+    package static let event = EventName.bridgeMessage
 
     package let name: String
     package let connector: MQTTConnector
@@ -14,7 +17,6 @@ package struct MQTTSource: Sendable {
     package let server: String
     /// As it is subscribed to.
     package let filter: String
-    /// What is legal but probably not meant.
     package private(set) var warnings: [ConfigProblem] = []
     let options: SubscriptionOptions
     /// `no_local` is set, and the subscription is not a shared one.
@@ -52,7 +54,7 @@ package struct MQTTSource: Sendable {
         }
     }
 
-    package var id: String { "\(Self.typeName):\(name)" }
+    package var clientCertificateFile: String? { connector.clientCertificateFile }
 
     /// Equal for sources that continue one session at the other broker.
     package var session: String { fixedClientID.map(connector.session(of:)) ?? id }
