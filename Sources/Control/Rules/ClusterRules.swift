@@ -134,7 +134,7 @@ final class ClusterRules: RuleSource {
         let occasion: RuleFileComparison.Occasion = again ? .reloadCommand : isKnown ? .resubmission : .filesChanged
         let hasNothing = sources.isEmpty && cluster.rules.bundles[options.nodeName] == nil
         guard !hasNothing, occasion != .resubmission || comparison.needsResubmission else { return }
-        try PayloadObjects.requireFeatureLevel(for: objects, follower)
+        try RuleFeatures.requireLevel(of: sources, follower)
         try commit(sources, comparison.submission(of: objects, on: occasion), hash: hash)
     }
 
@@ -208,7 +208,8 @@ final class ClusterRules: RuleSource {
     }
 
     private static func featureLevel(toImport local: MetaState) -> UInt32 {
-        max(ClusterFeatures.managementAPI, PayloadObjects.featureLevel(of: local.rules.objects.values.map(\.object)))
+        local.rules.bundles.values.map { RuleFeatures.level(of: SubmittedRuleFiles.sources(of: $0, in: local)) }
+            .reduce(ClusterFeatures.managementAPI, max)
     }
 
     /// A standalone node that gets a `cluster` section brings its applied and API-made rules into the cluster that it founds.

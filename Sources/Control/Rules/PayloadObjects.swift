@@ -2,23 +2,8 @@ import Cluster
 import ConfigSchema
 import RuleFiles
 
-/// What the schemas, payload declarations and validations of one owner need from the cluster and its other owners.
+/// What the schemas, payload declarations and validations of one owner need from the cluster's other owners.
 enum PayloadObjects {
-    /// The feature level at which a cluster can store the objects; 0 for any.
-    static func featureLevel(of objects: [RuleObject]) -> UInt32 {
-        objects.contains { RuleIndex.isAboutPayloads(id: $0.id) } ? ClusterFeatures.payloads : 0
-    }
-
-    /// Waits until the cluster has that level. An older node would accept the messages that the others reject.
-    static func requireFeatureLevel(for objects: [RuleObject], _ follower: StateFollower) throws(MetaFailure) {
-        guard let first = objects.first(where: { RuleIndex.isAboutPayloads(id: $0.id) }) else { return }
-        do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.payloads) } catch {
-            let reason =
-                "\(first.id) (\(first.origin)) needs feature level \(ClusterFeatures.payloads): \(error.message)"
-            throw error.kind == .conflict ? .conflict(reason: reason, next: "") : .refused(reason: reason, next: "")
-        }
-    }
-
     /// The topics of the active declarations that a node's new files must not overlap.
     ///
     /// Those that its files have had are left out. Other nodes' copies keep a renamed declaration active until the last node

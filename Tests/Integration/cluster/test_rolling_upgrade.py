@@ -7,11 +7,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from support.broker import Sluice, binary, merge
-from support.cluster import leader, status
+from support import new_types
+from support.broker import Refused, Sluice, binary, free_port, merge
+from support.cluster import alarms, leader, status
 from support.mqtt import Client, Closed, unique
+from support.redis_server import Redis
 from support.replication import PERSISTENT, SHORT_LOG, UNLIMITED, Load, Site, leave_session, log_leader, publish, resume
 from support.rule_texts import webhook_rule
+from support.servers import rule_file
 from support.state import hook, reading, rows, rule_text, wait_for_rows, wait_for_state
 from support.waiting import wait_for
 
@@ -216,6 +219,30 @@ def test_alarms_windows_and_previous_values_go_on_through_an_upgrade(site, fault
     assert sorted((row["device"], row["alert"]) for row in rows(alerts)) == sorted(wanted)
     assert sorted(row["previous"] for row in wait_for_rows(steps, 20)) == temps[:-1]
     wait_for(lambda: sum(row["n"] for row in rows(counts)) == 30, what=lambda: rows(counts))
+
+
+def test_new_types_of_actions_wait_for_the_last_node(site):
+    first, *others = site.nodes
+    with contextlib.closing(Redis()) as server, server.start().client() as reader:
+        for node in site.nodes:
+            node.environment.update(server.environment)
+        upgrade(first)
+        wait_until_ready(site)
+        action = server.keys | {"command_template": ["SADD", "seen", "${payload}"]}
+        first.write_rules("out.yaml", rule_file("redis", action)["out.yaml"])
+        wait_for(lambda: "rules_not_loaded" in alarms(first), what=site.logs)
+        for node in others:
+            for name, _, text in new_types.rule_files(free_port()):
+                with pytest.raises(Refused, match=f"needs feature level 8 for the type {name}: .* an older version"):
+                    first.ask("rules apply", "a.yaml", text)
+            assert not any(member.ask("rules list") for member in site.nodes)
+            upgrade(node)
+            wait_until_ready(site)
+        wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what=site.logs)
+        wait_for(lambda: "rules_not_loaded" not in alarms(first), what=site.logs)
+        for number, node in enumerate(site.nodes):
+            publish(node, "in/a", [b"%d" % number])
+        wait_for(lambda: reader.scard("seen") == len(site.nodes), what=site.logs)
 
 
 def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiver):
