@@ -16,7 +16,7 @@ private struct Leaf: CustomTestStringConvertible {
     /// Of every registered type: named, and inline with and without `parameters`.
     static var all: [Leaf] {
         var leaves = SinkRegistry.connectors.flatMap { below($0.fields, .connector, $0.name, []) }
-        leaves += below(MQTTSource.fields, .source, MQTTSource.typeName, [])
+        for type in SourceRegistry.all { leaves += below(type.fields, .source, type.typeName, []) }
         for type in SinkRegistry.all {
             leaves += below(type.actionFields, .action, type.name, [])
             guard type.hasInlineForm else { continue }

@@ -36,8 +36,8 @@ package enum RuleFileSchema {
         var shapes: [ObjectType: ValueShape] = [
             ObjectType(kind: .rule): .anyOf([rule, .object(named: "rule", [metadata])]),
             ObjectType(kind: .webhook): rootWebhook, ObjectType(kind: .archive): rootArchive,
-            ObjectType(kind: .source, type: MQTTSource.typeName): .object(MQTTSource.fields),
         ]
+        for type in SourceRegistry.all { shapes[ObjectType(kind: .source, type: type.typeName)] = .object(type.fields) }
         for type in SinkRegistry.all {
             shapes[ObjectType(kind: .action, type: type.name)] = .object(named: type.name, described(type.actionFields))
         }
