@@ -33,7 +33,7 @@ struct EMQXCompatibilityTests {
         ("EMQX_AUTHENTICATION", "[{mechanism: jwt, secret: canary, on_missing_jwt: deny}]"),
         ("EMQX_AUTHENTICATION", "[{mechanism: jwt, secret: canary"), ("EMQX_AUTHORIZATION", "{no_match:maybe}"),
         ("EMQX_AUTHORIZATION", ""), ("SLUICE_AUTHORIZATION", " "), ("EMQX_AUTHORIZATION__NOMATCH", "deny"),
-        ("EMQX_AUTHENTICATION__1__BACKEND", "mysql"), ("EMQX_AUTHENTICATION_1_MECHANISM", "jwt"),
+        ("EMQX_AUTHENTICATION__1__BACKEND", "ldap"), ("EMQX_AUTHENTICATION_1_MECHANISM", "jwt"),
         ("EMQX_AUTH__USER__1__PASSWORD", "canary"), ("EMQX_ACL_NOMATCH", "deny"),
         ("EMQX_LOADED_PLUGINS", "emqx_recon,emqx_auth_http"), ("EMQX_PSK_AUTHENTICATION__ENABLE", "true"),
         ("EMQX_LISTENERS__TCP__DEFAULT__ACCESS_RULES", "[\"deny all\"]"),

@@ -25,12 +25,8 @@ struct AccessChain {
         }
         let position = (object: draft.object, index: entries.count)
         guard draft.blockers.isEmpty else {
-            if source.isEnabled {
-                draft.reject("Anything that only it allowed is denied.")
-                gap = gap ?? position
-            } else {
-                draft.skipAsDisabled()
-            }
+            draft.rejectUnlessDisabled("Anything that only it allowed is denied.")
+            if source.isEnabled { gap = gap ?? position }
             return skip()
         }
         var entry = converted

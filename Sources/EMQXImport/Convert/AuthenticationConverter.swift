@@ -1,4 +1,5 @@
 import Access
+import ConfigSchema
 import EMQXSyntax
 
 /// Converts an `authentication` list: the node's, or a listener's.
@@ -6,7 +7,10 @@ struct AuthenticationConverter {
     private let context: ImportContext
 
     private static let policy = KeyPolicy(
-        optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "refresh_interval"])
+        inert: DatabaseOptions.inertKeys,
+        optional: HTTPOptions.optionalKeys + [
+            "pool_size", "request_timeout", "query_timeout", "connect_timeout", "refresh_interval",
+        ])
     /// EMQX reads this file unless its configuration names another.
     private static let defaultBootstrapFile = "${EMQX_ETC_DIR}/auth-built-in-db-bootstrap.csv"
 
@@ -47,9 +51,7 @@ struct AuthenticationConverter {
             let deniesByDefault = context.input.isHardened && own["mechanism"]?.text == "jwt"
             let deniesOthers = own.take("on_missing_jwt").map { $0.text == "deny" } ?? deniesByDefault
             let entry = convert(own, draft, group: source.isEnabled ? group : nil)
-            if sources[(index + 1)...].contains(where: \.isEnabled),
-                let note = Self.endsChain[own["backend"]?.text ?? ""]
-            {
+            if sources[(index + 1)...].contains(where: \.isEnabled), let note = Self.endOfChain(at: own) {
                 draft.changes.append(note)
             }
             chain.add(entry, from: source, draft, isComplete: !deniesOthers)
@@ -72,28 +74,41 @@ struct AuthenticationConverter {
         return entries
     }
 
-    /// By backend.
-    private static let endsChain = [
-        "http": "A response such as 401 or 404, or no response, rejects the client; EMQX asks the next authenticator. "
-            + "Have the service return 200 with {\"result\": \"ignore\"} for names it does not know, or put it last.",
-        "postgresql": "A failed query rejects the client; EMQX asks the next authenticator. "
-            + "Put it last if other clients must connect while the database is down.",
-    ]
+    /// How an entry that fails differs from EMQX's, if others follow it.
+    private static func endOfChain(at entry: Setting) -> String? {
+        if entry["backend"]?.text == "http" {
+            return
+                "A response such as 401 or 404, or no response, rejects the client; EMQX asks the next authenticator. "
+                + "Have the service return 200 with {\"result\": \"ignore\"} for names it does not know, or put it last."
+        }
+        guard fields(of: entry).map(DatabaseOptions.isDatabase) == true else { return nil }
+        return "A failed query rejects the client; EMQX asks the next authenticator. "
+            + "Put it last if other clients must connect while the database is down."
+    }
+
+    /// As the reference titles it.
+    private static func kind(of entry: Setting) -> String {
+        let mechanism = entry["mechanism"]?.text ?? ""
+        let backend = entry["backend"]?.text ?? "built_in_database"
+        return mechanism == "password_based" || backend != "built_in_database" ? "\(mechanism), \(backend)" : mechanism
+    }
+
+    private static func fields(of entry: Setting) -> FieldSet? {
+        entry["backend"]?.text == "file" ? nil : ConfigurationFields.variant(kind(of: entry), of: "authentication")
+    }
 
     /// - Parameter group: EMQX's name of the chain; nil if the entry is disabled.
     private func convert(_ original: Setting, _ draft: Draft, group: String?) -> Setting {
         var source = original
         let mechanism = source["mechanism"]?.text ?? ""
-        let backend = source["backend"]?.text ?? "built_in_database"
-        let kind =
-            mechanism == "password_based" || backend != "built_in_database" ? "\(mechanism), \(backend)" : mechanism
-        guard backend != "file", let fields = ConfigurationFields.variant(kind, of: "authentication") else {
+        guard let fields = Self.fields(of: source) else {
             draft.blockers.append(
-                "Sluice has no authenticator \"\(kind)\". Query your user store through the http backend, "
+                "Sluice has no authenticator \"\(Self.kind(of: source))\". Query your user store through the http backend, "
                     + "or import its users with `sluice ctl users import`.")
             return source
         }
-        HTTPOptions.simplify(&source, of: .authentication, draft)
+        HTTPOptions.simplify(&source, by: fields, of: .authentication, draft)
+        guard draft.blockers.isEmpty else { return source }
         let written = source.take("bootstrap_file")
         var entry = draft.convert(source, by: fields, Self.policy)
         if mechanism == "jwt" { checkToken(&entry, draft) }

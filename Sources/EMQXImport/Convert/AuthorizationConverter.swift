@@ -15,17 +15,11 @@ final class AuthorizationConverter {
     private var usesDefaultList = false
 
     private static let policy = KeyPolicy(
-        optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout"])
+        inert: DatabaseOptions.inertKeys, inertValues: ["compatibility_mode": "disabled"],
+        optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "query_timeout", "connect_timeout"])
 
     private static let rootPolicy = KeyPolicy(
         inert: ["builtin_record_count_refresh_interval"], inertValues: ["include_mountpoint": "false"], optional: ["*"])
-
-    /// By type.
-    private static let endsChain = [
-        "http": "No response, or one such as 403 or 404, denies access; EMQX goes on to the next source and no_match. "
-            + "Have the service return 200 with {\"result\": \"ignore\"} to pass a request on.",
-        "postgresql": "A failed query or a malformed row denies access; EMQX goes on to the next source and no_match.",
-    ]
 
     private static let defaultName = "default acl.conf"
     private static let officialPaths = [
@@ -95,7 +89,7 @@ final class AuthorizationConverter {
         for (index, source) in sources.enumerated() {
             let draft = Draft("authorization.sources.\(index + 1)", source, context)
             let hasFallback = noMatch != "deny" || sources[(index + 1)...].contains(where: \.isEnabled)
-            if hasFallback, let note = Self.endsChain[source["type"]?.text ?? ""] { draft.changes.append(note) }
+            if hasFallback, let note = Self.endOfChain(at: source["type"]?.text ?? "") { draft.changes.append(note) }
             add(source, draft, to: &chain)
         }
         if gap != nil { chain.skip() }
@@ -104,6 +98,18 @@ final class AuthorizationConverter {
             context.report.add(list.name, .leftOut, reason, at: nil)
         }
         return chain
+    }
+
+    /// How a source that fails differs from EMQX's, if something could allow the request after it.
+    private static func endOfChain(at type: String) -> String? {
+        if type == "http" {
+            return
+                "No response, or one such as 403 or 404, denies access; EMQX goes on to the next source and no_match. "
+                + "Have the service return 200 with {\"result\": \"ignore\"} to pass a request on."
+        }
+        guard ConfigurationFields.variant(type, of: "authorization.sources").map(DatabaseOptions.isDatabase) == true
+        else { return nil }
+        return "A failed query or a malformed row denies access; EMQX goes on to the next source and no_match."
     }
 
     private func decideNoMatch(_ draft: Draft, hasGap: Bool) -> String {
@@ -137,8 +143,9 @@ final class AuthorizationConverter {
             return chain.add(source, from: original, draft)
         }
         if type == "file" { return addFile(original, draft, to: &chain) }
-        HTTPOptions.simplify(&source, of: .authorization, draft)
-        if type == "postgresql", input.version.wildcardsMatchDollar != true {
+        HTTPOptions.simplify(&source, by: fields, of: .authorization, draft)
+        guard draft.blockers.isEmpty else { return chain.add(source, from: original, draft) }
+        if fields.field(named: "match_dollar") != nil, input.version.wildcardsMatchDollar != true {
             source["match_dollar"] = .flag(false)
             if input.version.wildcardsMatchDollar == nil {
                 draft.changes.append(

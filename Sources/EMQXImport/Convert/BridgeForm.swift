@@ -6,11 +6,11 @@ struct BridgeForm {
     private(set) var action: Setting?
     private(set) var source: Setting?
 
-    init(_ bridge: Setting, type: String, name: String) {
+    init(_ bridge: Setting, type: IntegrationType, name: String) {
         connector = bridge
         var action = Setting.map(["connector": .text(name), "parameters": .map()])
         for key in ["enable", "local_topic", "resource_opts"] { action[key] = connector.take(key) }
-        switch type {
+        switch type.name {
         case "http":
             for key in ["method", "path", "body", "max_retries"] { action["parameters"]?[key] = connector.take(key) }
             if let timeout = connector.take("request_timeout") { action["timeout"] = .map(["total": timeout]) }
@@ -28,7 +28,14 @@ struct BridgeForm {
             guard let egress = connector.take("egress")?.unlessBlank else { return }
             action["parameters"] = egress["remote"]
             action["local_topic"] = egress["local"]?["topic"]
-        default: action["parameters"]?["sql"] = connector.take("sql")
+        default:
+            if let selector = type.selector { connector[selector.key] = .text(selector.value) }
+            var parameters = Setting.map()
+            for key in connector.keys {
+                if type.isActionParameter(key) { action["parameters"]?[key] = connector.take(key) }
+                if type.isConnectorParameter(key) { parameters[key] = connector.take(key) }
+            }
+            if !parameters.keys.isEmpty { connector["parameters"] = parameters }
         }
         self.action = action
     }

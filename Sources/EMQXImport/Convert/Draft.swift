@@ -6,6 +6,7 @@ final class Draft {
     let object: String
     let context: ImportContext
     private let place: Place?
+    private let wasEnabled: Bool
     /// Rule files refer to other files by absolute paths, since `sluice rules check` runs in any folder.
     let usesAbsolutePaths: Bool
 
@@ -24,6 +25,7 @@ final class Draft {
         self.context = context
         self.usesAbsolutePaths = usesAbsolutePaths
         place = source?.place
+        wasEnabled = source?.isEnabled ?? true
     }
 
     var hasNotes: Bool { !changes.isEmpty || !omissions.isEmpty }
@@ -53,8 +55,9 @@ final class Draft {
         if place != nil { context.usesInput = true }
     }
 
-    /// Reports an object that cannot be converted and that EMQX does not run, so that nothing is lost.
-    func skipAsDisabled() {
+    /// Nothing is lost with an object that EMQX does not run, so it does not count as left out.
+    func rejectUnlessDisabled(_ consequence: String? = nil) {
+        guard !wasEnabled else { return reject(consequence) }
         context.report.add(object, .changed, ["It is disabled in EMQX, and is not written."] + blockers, at: place)
     }
 

@@ -1,4 +1,5 @@
 import Access
+import ConfigSchema
 import EMQXSyntax
 
 /// The keys that webhooks, HTTP authenticators and HTTP authorization sources share.
@@ -36,16 +37,15 @@ enum HTTPOptions {
     }
 
     /// Prepares an authenticator or an authorization source that may ask a service or a database.
-    static func simplify(_ source: inout Setting, of kind: ChainKind, _ draft: Draft) {
-        switch (source["backend"] ?? source["type"])?.text {
-        case "postgresql": simplifyOptionalTLS(&source, draft)
-        case "http":
-            for key in ["url", "headers", "body"] {
-                source[key] = source[key].map { escapingPlaceholders($0, kind, draft) }
-            }
-            fallthrough
-        default: simplify(&source, draft)
+    static func simplify(_ source: inout Setting, by fields: FieldSet, of kind: ChainKind, _ draft: Draft) {
+        let type = (source["backend"] ?? source["type"])?.text ?? ""
+        guard !DatabaseOptions.isDatabase(entry: fields) else {
+            return DatabaseOptions.simplify(entry: &source, by: fields, type: type, draft)
         }
+        for key in ["url", "headers", "body"] where type == "http" {
+            source[key] = source[key].map { escapingPlaceholders($0, kind, draft) }
+        }
+        simplify(&source, draft)
     }
 
     /// EMQX sends a placeholder that it does not know as it is written.
@@ -72,6 +72,8 @@ enum HTTPOptions {
     }
 
     private static func simplifyVerification(_ source: inout Setting, _ draft: Draft) {
+        // EMQX ignores these on a client, and its dashboard writes them out.
+        for key in ["cacerts", "user_lookup_fun"] { source["ssl"]?[key] = nil }
         switch source["ssl"]?["verify"]?.text {
         case "verify_none": source["ssl"]?["cacertfile"] = nil
         case nil:

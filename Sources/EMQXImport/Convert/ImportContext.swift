@@ -19,6 +19,8 @@ final class ImportContext {
     /// Whether the output has anything of the input.
     var usesInput = false
     var builtInUsers: BuiltInUsers?
+    /// The names of the bridges in the output, by EMQX's `type:name`.
+    var bridgeNames: [String: String] = [:]
     /// The validations that refuse messages in EMQX and are left out.
     var missingValidations: [String] = []
 

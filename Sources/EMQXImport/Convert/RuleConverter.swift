@@ -81,10 +81,13 @@ struct RuleConverter {
             let arguments = draft.convert(action["args"] ?? .map(), by: EMQXFormat.republishFields, KeyPolicy())
             return .inline(.map(["republish": arguments]))
         case "reference":
-            return .action(SinkConverter.actionID(type: action["type"]?.text ?? "", name: action["name"]?.text ?? ""))
+            let (type, name) = (action["type"]?.text ?? "", action["name"]?.text ?? "")
+            return .action(SinkConverter.actionID(type: type, name: name, draft.context))
         default:
             let parts = action.text.split(separator: ":", maxSplits: 1).map(String.init)
-            if parts.count == 2 { return .action(SinkConverter.actionID(type: parts[0], name: parts[1])) }
+            if parts.count == 2 {
+                return .action(SinkConverter.actionID(type: parts[0], name: parts[1], draft.context))
+            }
             draft.blockers.append("Sluice has no function \"\(function)\". Use republish, console or a webhook.")
             return nil
         }

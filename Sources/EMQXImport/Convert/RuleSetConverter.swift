@@ -50,7 +50,11 @@ final class RuleSetConverter {
             object.draft.blockers.append("Its connector \(id.dropFirst(10)) is left out, or is not in the input.")
         }
         for object in objects where !object.draft.blockers.isEmpty {
-            if object.kind == .validations { ValidationConverter.reject(object) } else { object.draft.reject() }
+            switch object.kind {
+            case .validations: ValidationConverter.reject(object)
+            case .connectors, .actions, .sources: object.draft.rejectUnlessDisabled()
+            case .schemas, .rules: object.draft.reject()
+            }
         }
         objects.removeAll { !$0.draft.blockers.isEmpty }
         let actions = Set(objects.filter { $0.kind == .actions }.map(\.id))

@@ -1,6 +1,6 @@
 import EMQXSyntax
 
-/// Where EMQX's defaults for PostgreSQL, Kafka and MQTT differ from Sluice's.
+/// Where EMQX's defaults for databases, Kafka and MQTT differ from Sluice's.
 enum ServerOptions {
     private static let defaultSQL =
         "insert into t_mqtt_msg(msgid, topic, qos, payload, arrived) "
@@ -11,6 +11,11 @@ enum ServerOptions {
             connector["connect_timeout"] = timeout
         }
         if connector["server"]?.text.hasPrefix("mqtts://") == true { connector["ssl"]?["enable"] = .flag(true) }
+        DatabaseOptions.simplify(connection: &connector, type: type, draft)
+        if var parameters = connector["parameters"] {
+            DatabaseOptions.simplify(connection: &parameters, type: type, draft)
+            connector["parameters"] = parameters
+        }
         HTTPOptions.simplifyOptionalTLS(&connector, draft)
         if type == "mqtt", let tls = connector["ssl"], tls["server_name_indication"]?.text == "disable",
             tls["verify"]?.text != "verify_none"
@@ -22,7 +27,8 @@ enum ServerOptions {
     }
 
     static func simplify(action: inout Setting, type: String, _ draft: Draft) {
-        if type == "pgsql", let size = action["resource_opts"]?["batch_size"], size.text == "1" {
+        let batchSize = action["resource_opts"]?["batch_size"]
+        if type == "pgsql", let size = batchSize, size.text == "1" {
             _ = action["resource_opts"]?.take("batch_size")
             action["batch"] = .map(["max_messages": size])
             draft.changes.append(
@@ -36,6 +42,12 @@ enum ServerOptions {
         var parameters = action.take("parameters") ?? action.take("kafka") ?? .map()
         switch type {
         case "pgsql": parameters["sql"] = parameters["sql"] ?? .text(defaultSQL)
+        case "mysql":
+            if parameters.take("undefined_vars_as_null")?.isTrue != true, Int(batchSize?.text ?? "") ?? 1 > 1 {
+                draft.changes.append("A missing value is NULL. EMQX's batches store the text 'undefined'.")
+            }
+        // EMQX copies it from the connector.
+        case "redis": parameters["redis_type"] = nil
         case "kafka_producer":
             parameters["partition_strategy"] = parameters["partition_strategy"] ?? .text("random")
             if parameters["partition_strategy"]?.text == "key_dispatch" {

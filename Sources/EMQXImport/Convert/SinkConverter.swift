@@ -9,85 +9,88 @@ final class SinkConverter {
     private(set) var implicitRules: [ImplicitRule] = []
     /// By id, as converted.
     private var connectors: [String: Setting] = [:]
+    /// The ids of the bridges so far.
+    private var bridges: Set<String> = []
 
-    /// By EMQX's name. MatrixDB speaks PostgreSQL's protocol.
-    private static let types = [
-        "http": "http", "webhook": "http", "disk_log": "disk_log", "pgsql": "pgsql", "timescale": "pgsql",
-        "matrix": "pgsql",
-        "kafka": "kafka_producer", "kafka_producer": "kafka_producer", "mqtt": "mqtt",
-    ]
-    private static let servers: Set = ["pgsql", "kafka_producer", "mqtt"]
     private static let policy = KeyPolicy(
-        inert: [
+        inert: DatabaseOptions.inertKeys + [
             "resource_opts", "retry_interval", "max_retries", "request_timeout", "pool_type", "direction",
-            "prepare_statement",
         ],
         optional: HTTPOptions.optionalKeys + ["description", "tags", "pool_size", "connect_timeout", "rotation"])
 
     init(_ context: ImportContext) { self.context = context }
 
     /// `webhook:a` is `http:a`. Other names stay as they are.
-    static func actionID(type: String, name: String) -> String { "\(types[type] ?? type):\(name)" }
+    static func actionID(type: String, name: String, _ context: ImportContext) -> String {
+        "\(IntegrationType(type)?.name ?? type):\(context.bridgeNames["\(type):\(name)"] ?? name)"
+    }
 
     func convert() {
-        each("connectors") { type, name, source, draft in addConnector(type, name, source, draft) }
-        each("actions") { type, name, source, draft in addAction(type, name, source, draft) }
+        each("connectors", addConnector)
+        each("actions", addAction)
         each("sources", addSource)
         each("bridges", addBridge)
     }
 
-    private func each(_ root: String, _ body: (_ type: String, _ name: String, Setting, Draft) -> Void) {
+    private func each(_ root: String, _ body: (IntegrationType, _ name: String, Setting, Draft) -> Void) {
         for (written, named) in context.entries(of: context.source.take(root), root) {
+            let type = IntegrationType(written)
             for (name, source) in context.entries(of: named, "\(root).\(written)") {
                 let draft = Draft("\(root).\(written).\(name)", source, context, usesAbsolutePaths: true)
-                if Self.types[written] == nil {
+                if type == nil {
                     draft.blockers.append(Alternatives.forSink(type: written))
                 } else if !UniqueNames.isValid(name) {
                     draft.blockers.append("Rename it: names have letters, digits, - and _, and do not begin with x-.")
                 }
-                if let type = Self.types[written], draft.blockers.isEmpty {
-                    body(type, name, source, draft)
-                } else if source.isEnabled {
-                    draft.reject()
+                if let type, draft.blockers.isEmpty {
+                    body(type, root == "bridges" ? bridgeName(name, type, written: written) : name, source, draft)
                 } else {
-                    draft.skipAsDisabled()
+                    draft.rejectUnlessDisabled()
                 }
             }
         }
     }
 
-    private func addConnector(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
-        guard let fields = SinkRegistry.type(named: type)?.connectorFields else { return }
+    /// `redis_single:a` and `redis_sentinel:a` are two bridges, and only the first can be `redis:a`.
+    private func bridgeName(_ name: String, _ type: IntegrationType, written: String) -> String {
+        var unique = name
+        while !bridges.insert("\(type.name):\(unique)").inserted { unique += "-\(written)" }
+        context.bridgeNames["\(written):\(name)"] = unique
+        return unique
+    }
+
+    private func addConnector(_ type: IntegrationType, _ name: String, _ original: Setting, _ draft: Draft) {
         var source = original
-        if Self.servers.contains(type) {
-            ServerOptions.simplify(connector: &source, type: type, draft)
+        if type.hasServer {
+            ServerOptions.simplify(connector: &source, type: type.name, draft)
         } else {
             HTTPOptions.simplify(&source, draft)
         }
-        let address = source["url"] ?? source["server"] ?? source["bootstrap_hosts"]
-        if type != "mqtt", let name = source["ssl"]?.take("server_name_indication"), !name.isBlank, name.text != "auto",
+        let address = source["url"] ?? source["server"] ?? source["bootstrap_hosts"] ?? source.at("parameters.server")
+        if type.name != "mqtt", let name = source["ssl"]?.take("server_name_indication"), !name.isBlank,
+            name.text != "auto",
             address?.text.split(whereSeparator: "/:".contains).prefix(2).contains(name.text[...]) != true
         {
-            draft.omit("ssl.server_name_indication", "The URL's host is sent as the server's name.", at: name.place)
+            draft.omit("ssl.server_name_indication", "The host is sent as the server's name.", at: name.place)
         }
         // EMQX's default, in place of which Sluice adapts its concurrency.
         if source["pool_size"]?.text == "8" { source["pool_size"] = nil }
-        let value = draft.convert(source, by: fields, Self.policy)
-        let connector = RuleObject(kind: .connectors, type: type, name: name, draft: draft, value: value)
+        if source.at("parameters.pool_size")?.text == "8" { source["parameters"]?["pool_size"] = nil }
+        let value = draft.blockers.isEmpty ? draft.convert(source, by: type.connectorFields, Self.policy) : .map()
+        let connector = RuleObject(kind: .connectors, type: type.name, name: name, draft: draft, value: value)
         connectors[connector.id] = value
         objects.append(connector)
     }
 
-    private func addAction(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
-        guard let fields = SinkRegistry.type(named: type)?.actionFields else { return }
+    private func addAction(_ type: IntegrationType, _ name: String, _ original: Setting, _ draft: Draft) {
         var source = original
-        var action = RuleObject(kind: .actions, type: type, name: name, draft: draft)
+        var action = RuleObject(kind: .actions, type: type.name, name: name, draft: draft)
         if let headers = source["parameters"]?["headers"] {
-            let inherited = connectors["connector:\(type):\(source["connector"]?.text ?? "")"]?["headers"]
+            let inherited = connectors["connector:\(type.name):\(source["connector"]?.text ?? "")"]?["headers"]
             source["parameters"]?["headers"] = HTTPOptions.headers(headers, over: inherited)
         }
-        if Self.servers.contains(type) { ServerOptions.simplify(action: &source, type: type, draft) }
-        if type != "disk_log" {
+        if type.hasServer { ServerOptions.simplify(action: &source, type: type.name, draft) }
+        if type.name != "disk_log" {
             convertBuffer(&source, draft)
             let fallbacks = source.take("fallback_actions")?.elements ?? []
             action.targets = RuleConverter.targets(fallbacks, key: "fallback_actions", draft)
@@ -96,12 +99,12 @@ final class SinkConverter {
                     "fallback_actions is dead_letter. It gets a row when the row is refused or expires.")
             }
         }
-        if let topic = source.take("local_topic"), !topic.isBlank {
+        if let topic = source.take("local_topic"), !topic.isBlank, draft.blockers.isEmpty {
             implicitRules.append(
                 ImplicitRule(
                     owner: action.id, key: "local_topic", from: topic.text, place: topic, action: .text(action.id)))
         }
-        action.value = draft.convert(source, by: fields, Self.policy)
+        action.value = draft.convert(source, by: type.actionFields, Self.policy)
         objects.append(action)
     }
 
@@ -127,14 +130,14 @@ final class SinkConverter {
     }
 
     /// A source's `local` republishes its messages without a rule.
-    private func addSource(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
-        guard let fields = SourceRegistry.type(named: type)?.fields else {
+    private func addSource(_ type: IntegrationType, _ name: String, _ original: Setting, _ draft: Draft) {
+        guard let fields = SourceRegistry.type(named: type.name)?.fields else {
             let titles = SourceRegistry.all.map { $0.title }
             draft.blockers.append("Sluice has only \(titles.joined(separator: " and ")) sources.")
             return draft.reject()
         }
         var source = original
-        var object = RuleObject(kind: .sources, type: type, name: name, draft: draft)
+        var object = RuleObject(kind: .sources, type: type.name, name: name, draft: draft)
         if let local = source.take("local") ?? source["parameters"]?.take("local"), local["topic"]?.isBlank == false {
             var arguments = Setting.map([
                 "qos": .text("${qos}"), "retain": .text("${retain}"), "payload": .text("${.}"),
@@ -142,23 +145,23 @@ final class SinkConverter {
             arguments.merge(local)
             implicitRules.append(
                 ImplicitRule(
-                    owner: "\(type):\(name)", key: "local", from: "$bridges/\(type):\(name)", place: local,
+                    owner: "\(type.name):\(name)", key: "local", from: "$bridges/\(type.name):\(name)", place: local,
                     action: .map(["function": .text("republish"), "args": arguments])))
         }
         ServerOptions.simplify(
-            source: &source, connector: connectors["connector:\(type):\(source["connector"]?.text ?? "")"], draft)
+            source: &source, connector: connectors["connector:\(type.name):\(source["connector"]?.text ?? "")"], draft)
         object.value = draft.convert(source, by: fields, Self.policy)
         objects.append(object)
     }
 
-    private func addBridge(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
-        guard !objects.contains(where: { $0.type == type && $0.name == name }) else {
+    private func addBridge(_ type: IntegrationType, _ name: String, _ original: Setting, _ draft: Draft) {
+        guard !objects.contains(where: { $0.type == type.name && $0.name == name }) else {
             draft.blockers.append("A connector or action of this name replaces it.")
             return draft.reject()
         }
         let bridge = BridgeForm(original, type: type, name: name)
         let parts = ["connector"] + (bridge.action == nil ? [] : ["action"]) + (bridge.source == nil ? [] : ["source"])
-        draft.changes.append("It is the \(parts.joined(separator: " and the ")) \(type):\(name).")
+        draft.changes.append("It is the \(parts.joined(separator: " and the ")) \(type.name):\(name).")
         addConnector(type, name, bridge.connector, draft)
         if let action = bridge.action { addAction(type, name, action, draft) }
         if let source = bridge.source { addSource(type, name, source, draft) }

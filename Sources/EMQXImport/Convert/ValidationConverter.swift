@@ -50,7 +50,7 @@ struct ValidationConverter {
     /// Reports a validation that cannot be imported.
     static func reject(_ validation: RuleObject) {
         let draft = validation.draft
-        guard validation.value.isEnabled else { return draft.skipAsDisabled() }
+        guard validation.value.isEnabled else { return draft.rejectUnlessDisabled() }
         guard validation.value["failure_action"]?.text != "ignore" else { return draft.reject() }
         let topics = (validation.value["topics"]?.items ?? []).map(\.text).joined(separator: ", ")
         draft.reject("Without it, Sluice accepts messages on \(topics) that EMQX refuses.")

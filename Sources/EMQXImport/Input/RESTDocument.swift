@@ -38,7 +38,7 @@ struct RESTDocument {
         var object = object
         let type = object["type"]?.text
         let name = object["name"]?.text ?? object["id"]?.text.split(separator: ":").last.map(String.init)
-        if object["sql"] != nil {
+        if object["sql"] != nil, type == nil {
             addRule(object, file: file)
         } else if object["mechanism"] != nil {
             object["id"] = nil
@@ -93,15 +93,19 @@ struct RESTDocument {
         return object["status"] != nil || parameters?["no_local"] != nil || topic.contains { "+#".contains($0) }
     }
 
+    /// A bridge has a connector's keys and an action's.
+    private static func isBridge(_ object: Setting, type: String) -> Bool {
+        type == "webhook" || IntegrationType(type)?.selector != nil
+            || ["method", "sql", "kafka", "ingress", "egress", "local_topic"].contains { object[$0] != nil }
+    }
+
     private mutating func addNamed(_ object: Setting, type: String, name: String) {
         let root =
             if object["bind"] != nil {
                 "listeners"
             } else if object["connector"] != nil {
                 type == "mqtt" && Self.isSource(object) ? "sources" : "actions"
-            } else if type == "webhook"
-                || ["method", "sql", "kafka", "ingress", "egress"].contains(where: { object[$0] != nil })
-            {
+            } else if Self.isBridge(object, type: type) {
                 "bridges"
             } else {
                 "connectors"

@@ -89,11 +89,11 @@ def test_a_bridge_of_emqx_5_0_is_shared_by_its_rules(imported):
           url = "http://127.0.0.1:1/a?token=t0ps3cret", body = "{\r\n \"a\": \"${topic}\"\r\n}", local_topic = "l/#"
           method = put, request_timeout = 5s, resource_opts {request_ttl = 10m, query_mode = async}
         }
-        bridges.redis.k.server = "127.0.0.1:1"
+        bridges.mongodb_single.k.server = "127.0.0.1:1"
         rule_engine.rules {
           a {sql = "SELECT *\r\nFROM \"a\"", actions = ["webhook:my-hook"]}
-          "b:1" {sql = "SELECT * FROM \"b\"", actions = ["webhook:my-hook", "redis:k"]}
-          only-redis {sql = "SELECT * FROM \"c\"", actions = ["redis:k"]}
+          "b:1" {sql = "SELECT * FROM \"b\"", actions = ["webhook:my-hook", "mongodb_single:k"]}
+          only-mongo {sql = "SELECT * FROM \"c\"", actions = ["mongodb_single:k"]}
           broken {sql = "SELECT nosuch(1) FROM \"d\""}
           reads-host {sql = "SELECT '${env:HOME}' AS h FROM \"e\""}
         }"""
@@ -109,10 +109,12 @@ def test_a_bridge_of_emqx_5_0_is_shared_by_its_rules(imported):
         "a",
         "b-1",
         "my-hook-local-topic",
-        "only-redis",
+        "only-mongo",
     ]
-    assert "enable: false" in result.read("rules/only-redis.yaml")
-    assert "nosuch" in result.notes("rule_engine.rules.broken") and "http action" in result.notes("bridges.redis.k")
+    assert "enable: false" in result.read("rules/only-mongo.yaml")
+    assert "nosuch" in result.notes("rule_engine.rules.broken") and "http action" in result.notes(
+        "bridges.mongodb_single.k"
+    )
     assert result.status("rule_engine.rules.reads-host") == "left_out"
 
 
@@ -186,7 +188,7 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
 @pytest.mark.parametrize(
     "authenticator",
     [
-        "{mechanism = password_based, backend = mysql}",
+        "{mechanism = password_based, backend = mongodb}",
         '{mechanism = jwt, secret = "******"}',
         '{mechanism = jwt, secret = key, precondition = "is_jwt(password)"}',
         '{mechanism = password_based, backend = http, url = "http://127.0.0.1:1", body {c = "${cert_pem}"}}',
@@ -205,7 +207,7 @@ def test_no_client_passes_an_authenticator_that_is_left_out(imported, sluice, au
 @pytest.mark.parametrize(
     "source",
     [
-        "{type = redis}",
+        "{type = mongodb}",
         "{type = built_in_database}",
         '{type = file, path = "data/authz/acl.conf"}',
         '{type = file, path = "empty.conf"}',
@@ -355,9 +357,9 @@ def test_a_tls_listener_keeps_its_chain_and_whom_it_trusts(imported, certificate
 
 def test_variables_reach_their_own_entry_or_are_refused(imported):
     text = """
-        authentication = [{mechanism = password_based, backend = mysql, enable = false}, {mechanism = jwt, secret = k}]
+        authentication = [{mechanism = password_based, backend = ldap, enable = false}, {mechanism = jwt, secret = k}]
         listeners.tcp.inner {bind = "127.0.0.1:11883", enable = false, access_rules = ["deny all"]}
-        authorization.sources = [{type = file, rules = "% none"}, {type = file}, {type = redis}, {type = file}]"""
+        authorization.sources = [{type = file, rules = "% none"}, {type = file}, {type = mongodb}, {type = file}]"""
     result = imported({"emqx.conf": text}, beside={"acl.conf": NEWS_ONLY})
 
     def show(variable, value):

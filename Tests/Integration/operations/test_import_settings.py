@@ -46,11 +46,11 @@ def test_keys_without_effect_do_not_fail_strict(imported):
     text = """
         prometheus {push_gateway {interval = 15s}, collectors.vm_dist = enabled, push_gateway_server = "http://a"}
         mqtt {shared_subscription_initial_sticky_pick = random, namespace_as_mountpoint = false}
-        authorization {include_mountpoint = false, sources = [{type = redis, enable = false}]}
+        authorization {include_mountpoint = false, sources = [{type = mongodb, enable = false}]}
         retainer {delivery_rate = "1000/s", msg_clear_limit = 50000}
         dashboard.sso.ldap.enable = false, multi_tenancy.default_max_sessions = infinity
         limiter {max_conn_rate = infinity}, broker.session_locking_strategy = quorum
-        connectors.mysql.old {enable = false}, slow_subs.threshold = 500ms, opentelemetry.metrics.enable = false"""
+        connectors.mongodb.old {enable = false}, slow_subs.threshold = 500ms, opentelemetry.metrics.enable = false"""
     assert imported({"emqx.conf": text}, "--strict").left_out == []
 
 
