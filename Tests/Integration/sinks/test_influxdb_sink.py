@@ -252,7 +252,7 @@ def test_the_search_for_a_bad_row_leaves_the_newest_value(start, client, influx,
     assert influx.points("latest", database)[0]["fields"] == {"v": 5}
     # So many are not believed, so they are sent again after a later row was stored.
     publisher.publish_all("out", [json.dumps({"v": 6, "w": "bad"})] * 20, 1)
-    wait_for_alarm(broker, sink("out"), '"w"')
+    wait_for(lambda: broker.sink(sink("out"))["retried"] > 0)
     publisher.publish("out", json.dumps({"v": 7}), qos=1)
     wait_for_counters(broker, sink("out"), success=4, failed=22)
     assert influx.points("latest", database)[0]["fields"] == {"v": 7}
