@@ -72,6 +72,7 @@ final class FailedEvent: EventColumns {
         rows = input.flag() ? Self.rows(&input, arena) : nil
         traits.isReplyAuthorized = !input.isAtEnd && input.flag()
         guard !input.hasFailed else { return nil }
+        record.messageTime = Self.messageTime(among: values, failedAt: frame.eventMilliseconds)
         self.record = record
         message = MessageView(
             topic: isKeyed ? Bytes(start: nil, count: 0) : frame.target, properties: Bytes(start: nil, count: 0),
@@ -85,6 +86,16 @@ final class FailedEvent: EventColumns {
     var source: String? {
         let name = values[.event].map { String(decoding: $0.bytes, as: UTF8.self) } ?? ""
         return name.hasPrefix(RuleTopic.sourcePrefix) ? String(name.dropFirst(RuleTopic.sourcePrefix.count)) : nil
+    }
+
+    /// The event may have failed in a replay, long after its message.
+    private static func messageTime(among values: [Column: Value], failedAt: Int64) -> MessageTime {
+        func time(_ column: Column) -> Int64? {
+            values[column].flatMap { $0.kind == .integer ? Int64($0.integer) : nil }
+        }
+        let timestamp = time(.timestamp) ?? failedAt
+        return MessageTime(
+            time(.publishReceivedAt) ?? time(SourceEvent.receivedAt) ?? timestamp, timestampColumn: timestamp)
     }
 
     private static func value(_ input: inout StoredReader, _ arena: Arena) -> Value {

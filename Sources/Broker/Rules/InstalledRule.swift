@@ -24,6 +24,8 @@ final class InstalledRule: Sendable {
     let gate: RowGate?
     /// Set for a rule whose rows come from its state. Its filters are part of that.
     let state: StateChannel?
+    /// Whether it has state, and selects the column `timestamp` as it is.
+    let resultsHaveMessageTime: Bool
     /// Where events go that the statement raises on.
     let deadLetter: InstalledDeadLetter?
     /// By action: where events go whose row it makes nothing of.
@@ -68,6 +70,8 @@ final class InstalledRule: Sendable {
         isTopicArchive = definition.isTopicArchive
         self.gate = gate
         self.state = state
+        var outputs = state == nil ? nil : StatementOrigins(definition.compiled).overRow
+        resultsHaveMessageTime = outputs?.trace(path: ["timestamp"]).kind == .path(["timestamp"])
         self.deadLetter = deadLetter
         self.actionLetters = actionLetters
         self.actionKeys = actionKeys

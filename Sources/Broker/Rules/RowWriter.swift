@@ -54,6 +54,14 @@ final class RowWriter {
         context.arena.reset()
     }
 
+    /// A result has the time of the state's clock, which other messages may have advanced. Its row may have a more exact one.
+    func noteTime(ofResult row: Value, of rule: InstalledRule) {
+        guard rule.resultsHaveMessageTime, case let time = row.member(Value.string("timestamp").bytes),
+            time.kind == .integer
+        else { return }
+        record.messageTime = MessageTime(Int64(time.integer))
+    }
+
     func replaying<Result>(_ body: () -> Result) -> Result {
         replayArchives = tracer.hasArchives ? .max : 0
         defer { replayArchives = 0 }

@@ -59,6 +59,7 @@ final class RuleEvaluator {
         var key: DeliveryID?
         if let message {
             record.messageID = SourceMessageID(message.id)
+            if kind == .message { record.messageTime.milliseconds = message.traits.receivedAt }
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
             if kind != .delivery, let repeated = repeats.exactlyOnce(message.id) {
                 record.isExactlyOnce = true
@@ -119,6 +120,7 @@ final class RuleEvaluator {
         do throws(EvaluationError) {
             if let error = result.error { throw error }
             let row = try result.row(of: runner.rule.compiled, in: context.arena)
+            writer.noteTime(ofResult: row, of: runner.rule)
             runner.counters.rows.add(1)
             actions.run(runner, row: row, number: 0, event: event, message: message)
             if failures.hasFailedRows {

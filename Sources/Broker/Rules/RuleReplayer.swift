@@ -55,6 +55,7 @@ final class RuleReplayer {
             timestamp: context.nowNanoseconds / 1_000_000,
             clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
         record.messageID = SourceMessageID(message.id)
+        record.messageTime.milliseconds = message.traits.receivedAt
         record.deliveryID = id
         writer.begin(record, kind: .message)
         rows.removeAll()
@@ -95,6 +96,7 @@ final class RuleReplayer {
         func act() {
             do throws(EvaluationError) {
                 let row = try result.row(of: runner.rule.compiled, in: context.arena)
+                writer.noteTime(ofResult: row, of: runner.rule)
                 actions.run(runner, row: row, number: 0, event: event, message: message)
                 if failures.hasFailedRows {
                     failures.endRows(of: runner, .result(row), event: event, message: message)
@@ -130,6 +132,7 @@ final class RuleReplayer {
     private func replay(_ event: FailedEvent, through rule: InstalledRule) -> String? {
         if let failed = event.rows, case .result(let row) = failed.source {
             writer.begin(event.record, kind: .result)
+            writer.noteTime(ofResult: row, of: rule)
             rule.compiled.rowPayloads?.declare(in: row, topic: event.message.topic, context.arena)
             return replay([(0, row)], of: event, failed, .result(row), through: rule)
         }

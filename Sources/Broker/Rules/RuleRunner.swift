@@ -80,6 +80,7 @@ final class RuleRunner {
         // A device's messages may come from several clients, and a `resolved` must not overtake its `firing`.
         if rule.state?.rule.kind ?? .filter != .filter { record.stateKey = isWindow ? result.key : result.orderKey }
         record.deliveryID = id
+        record.isResult = true
         record.isExactlyOnce = true
         record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
         var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)

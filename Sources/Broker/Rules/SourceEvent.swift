@@ -8,7 +8,7 @@ final class SourceEvent: EventColumns {
     private static let columns = EventName.bridgeMessage.columns.map { Column($0) }
     private static let sparkplugColumns = columns + [.sparkplugMetrics]
     private static let (server, dup, retain) = (Column("server"), Column("dup"), Column("retain"))
-    private static let receivedAt = Column("message_received_at")
+    static let receivedAt = Column("message_received_at")
 
     var message: (packet: PublishView, id: MessageID)?
     var definitions = Value.undefined

@@ -20,8 +20,9 @@ package struct AttemptCapture: Sendable {
 
     private var bytes: [UInt8] = []
     private let origin: (storage: RowStorage, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding)
-    /// See ``NanosecondRenderer``.
-    private let nanosecond: UInt32
+    /// Both as in ``RowOrigin``.
+    private let nanosecond: UInt32?
+    private let messageTime: MessageTime?
     private let eventMilliseconds: Int64
     private var row: Range<Int>?
     /// See ``PayloadMarks``.
@@ -37,7 +38,8 @@ package struct AttemptCapture: Sendable {
     package init(_ request: Request?, firstRow: RowFrame) {
         let origin = RowOrigin(firstRow)
         self.origin = (origin.storage, origin.undefinedAs, origin.payloadEncoding)
-        nanosecond = origin.nanosecond ?? 0
+        nanosecond = origin.nanosecond
+        messageTime = origin.messageTime
         eventMilliseconds = firstRow.eventMilliseconds
         let request = request.flatMap { $0.target.count + $0.headers.count <= Self.maxLength ? $0 : nil }
         let keepsRow = origin.storage != .none && origin.row.count <= Self.maxLength
@@ -96,6 +98,7 @@ package struct AttemptCapture: Sendable {
         let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
         var event = RowEvent(timestamp: eventMilliseconds)
         event.messageID = messageID
+        if let messageTime { event.messageTime = messageTime }
         let failure = bytes.withUnsafeBytes { all -> EvaluationError? in
             let bytes = Bytes(rebasing: all[row])
             do throws(EvaluationError) {

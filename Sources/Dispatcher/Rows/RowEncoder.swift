@@ -196,7 +196,9 @@ final class RowEncoder {
             if let nanosecondRenderer {
                 // A row has none if another type of action has queued it.
                 let nanosecond = origin.nanosecond ?? NanosecondCounter.start(header.id)
-                parts = try nanosecondRenderer.render(row: row, at: Int(nanosecond), into: output, context: templates)
+                parts = try nanosecondRenderer.render(
+                    row: row, at: origin.messageTime ?? MessageTime(header.eventMilliseconds),
+                    nanosecond: Int(nanosecond), into: output, context: templates)
             } else {
                 parts = try renderer.render(row: row, use: use, into: output, context: templates)
             }

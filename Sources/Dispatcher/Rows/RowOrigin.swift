@@ -29,6 +29,7 @@ package enum RowStorage: UInt8, Sendable {
 ///     message id (16) · row length (4) · row storage (1) · undefined as null (1) · payload encoding (1) ·
 ///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8) ·
 ///     [1 · length (4, little-endian) · reply request] · [3 · nanosecond (4, little-endian)] ·
+///     [4 · message's time (8, little-endian) · column `timestamp` (8, little-endian)] ·
 ///     [2 · length (4, little-endian) · payload marks]
 ///
 /// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets.
@@ -46,6 +47,8 @@ struct RowOrigin {
     private(set) var replyRequest = Bytes(start: nil, count: 0)
     /// See ``NanosecondRenderer``; nil for the rows of other renderers.
     var nanosecond: UInt32?
+    /// Nil if it is the frame's time. The rows of all renderers have it, since a dead letter may go to another action.
+    private(set) var messageTime: MessageTime?
     /// Stored apart, at the frame's end, and also without an origin.
     var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
@@ -61,6 +64,7 @@ struct RowOrigin {
         isDeadLetter = event.isDeadLetter
         replyRequest = event.replyRequest
         if event.queuedAt != 0 { requeuedAt = event.queuedAt }
+        if event.messageTime != MessageTime(event.timestamp) { messageTime = event.messageTime }
         if event.archives != 0 { trace = RowTrace(messageID: event.messageID, archives: event.archives) }
         keys =
             event.stateKey.isEmpty
@@ -96,6 +100,11 @@ struct RowOrigin {
             nanosecond = rest.integer(UInt32.self) % NanosecondCounter.limit
             part = rest.isAtEnd ? 0 : rest.byte()
         }
+        if part == 4 {
+            let milliseconds = rest.integer(Int64.self)
+            messageTime = MessageTime(milliseconds, timestampColumn: rest.integer(Int64.self))
+            part = rest.isAtEnd ? 0 : rest.byte()
+        }
         if part == 2 { payloadMarks = rest.counted() }
     }
 
@@ -129,7 +138,12 @@ struct RowOrigin {
         }
         if let nanosecond {
             output.append(UInt8(3))
-            withUnsafeBytes(of: nanosecond.littleEndian) { output.append($0) }
+            output.append(littleEndian: nanosecond)
+        }
+        if let messageTime {
+            output.append(UInt8(4))
+            output.append(littleEndian: messageTime.milliseconds)
+            output.append(littleEndian: messageTime.timestampColumn)
         }
         guard arena.keepsBytes, storage == .copy, let row else { return }
         output.append(UInt8(2))

@@ -6,6 +6,7 @@ package import RuleEngine
 package struct RowEvent {
     /// Milliseconds since 1970.
     package var timestamp: Int64
+    package var messageTime: MessageTime
     package var clientID: Bytes
     package var topic: Bytes
     package var messageID = SourceMessageID.none
@@ -13,6 +14,9 @@ package struct RowEvent {
     package var isKeyed = false
     /// The key of a rule's state. Unless it is empty, it orders the rows in place of the client and the topic.
     package var stateKey = Bytes(start: nil, count: 0)
+    /// Whether it is a result of a rule's state, which has the same id and time whenever it is acted on. Consecutive results
+    /// mostly have ids that differ only by 1 << 16.
+    package var isResult = false
     /// Whether the event stems from a forwarded dead letter.
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.
@@ -34,6 +38,7 @@ package struct RowEvent {
         timestamp: Int64, clientID: Bytes = Bytes(start: nil, count: 0), topic: Bytes = Bytes(start: nil, count: 0)
     ) {
         self.timestamp = timestamp
+        messageTime = MessageTime(timestamp)
         self.clientID = clientID
         self.topic = topic
     }

@@ -94,7 +94,13 @@ struct RuleTrialRenderer {
         let output = OutputBuffer()
         let use = RuleUse(
             ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: templates.payloadEncoding)
-        let parts = try renderer.render(row: row, use: use, into: output, context: templates)
+        let parts: RenderedParts
+        if let renderer = renderer as? any NanosecondRenderer {
+            parts = try renderer.render(
+                row: row, at: try messageTime(), nanosecond: 0, into: output, context: templates)
+        } else {
+            parts = try renderer.render(row: row, use: use, into: output, context: templates)
+        }
         func add(_ request: RequestPreview, record: KeyValuePairs<String, StoredValue>?) {
             seen.requests.append(
                 RuleTrialResult.Request(
@@ -111,6 +117,20 @@ struct RuleTrialRenderer {
         case nil: break
         }
         if let reply = sink.reply { try render(reply, of: action, row, templates, &seen) }
+    }
+
+    /// An input's times follow the test's clock, except those that it sets. So its `timestamp` alone sets the message's time too.
+    private func messageTime() throws(EvaluationError) -> MessageTime {
+        let now = context.nowNanoseconds / 1_000_000
+        func given(_ column: Column) throws(EvaluationError) -> Int64? {
+            let value = try event.value(of: column, in: context)
+            return value.kind == .integer && value.integer != now ? Int64(value.integer) : nil
+        }
+        let name = try event.value(of: .event, in: context)
+        let isPublished = name.isText && name.bytes.elementsEqual(EventName.messagePublish.rawValue.utf8)
+        let receivedAt = try given(isPublished ? .publishReceivedAt : Column("message_received_at"))
+        let timestamp = try given(.timestamp) ?? now
+        return MessageTime(receivedAt ?? timestamp, timestampColumn: timestamp)
     }
 
     /// A test has no access rules, so every Response Topic is authorized.

@@ -29,10 +29,10 @@ final class InfluxDBRenderer: RecordRenderer, NanosecondRenderer {
     var mask: SecretMask { lazyMask.value { templates.mask.adding(credentials.map { [$0.revealed] } ?? []) } }
 
     func render(
-        row: Value, at nanosecond: Int, into output: OutputBuffer, context: TemplateContext
+        row: Value, at time: MessageTime, nanosecond: Int, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         var reader = PlaceholderReader(row, context, isStrict: isStrict)
-        try lines.append(to: output, &reader, nanosecond: nanosecond)
+        try lines.append(to: output, &reader, at: RowTime(message: time, nanosecond: nanosecond))
         return RenderedParts()
     }
 

@@ -43,7 +43,7 @@ struct PointTemplate: BitwiseCopyable {
 
     /// Appends the line with its end.
     /// - Returns: false if no field has a value.
-    func append(to output: OutputBuffer, _ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError)
+    func append(to output: OutputBuffer, _ reader: inout PlaceholderReader, at rowTime: RowTime) throws(EvaluationError)
         -> Bool
     {
         let start = output.count
@@ -69,7 +69,7 @@ struct PointTemplate: BitwiseCopyable {
         }
         guard output.count > seriesEnd else { return false }
         output.append(UInt8(ascii: " "))
-        output.append(decimal: try time.nanoseconds(&reader, nanosecond: nanosecond))
+        output.append(decimal: try time.nanoseconds(&reader, rowTime))
         output.append(UInt8(ascii: "\n"))
         return true
     }

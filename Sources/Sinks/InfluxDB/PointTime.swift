@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 import RuleEngine
 
 enum TimePrecision: String, CaseIterable, Sendable {
@@ -14,17 +15,26 @@ enum TimePrecision: String, CaseIterable, Sendable {
     }
 }
 
+/// See ``NanosecondRenderer``.
+struct RowTime {
+    let message: MessageTime
+    let nanosecond: Int
+
+    /// Whether a row's `timestamp` is the event's column. That is the time of the evaluation, and stands for the message's.
+    func isColumn(_ value: Value) -> Bool { value.kind == .integer && value.integer == message.timestampColumn }
+}
+
 /// The time of a point. Every line has one, so that a late or repeated write does not change it.
 struct PointTime: BitwiseCopyable {
     private enum Source: BitwiseCopyable {
         /// The rule's output `timestamp` as in EMQX, or else the message's time.
         case implicit
         case constant(Int)
-        case placeholder(LinePlaceholder, unit: TimePrecision)
+        case placeholder(LinePlaceholder, unit: TimePrecision, isTimestamp: Bool)
     }
 
     /// They are in milliseconds, whatever `precision` says. EMQX knows that only of the first.
-    private static let millisecondColumns = ["${timestamp}", "${publish_received_at}"]
+    private static let millisecondColumns = ["${timestamp}", "${publish_received_at}", "${message_received_at}"]
 
     private let source: Source
     private let precision: TimePrecision
@@ -38,7 +48,8 @@ struct PointTime: BitwiseCopyable {
         if text.pieces.count == 1, let written = text.pieces[0].placeholder {
             let placeholder = LinePlaceholder(written, storage)
             source = .placeholder(
-                placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .ms : precision)
+                placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .ms : precision,
+                isTimestamp: placeholder.name == "${timestamp}")
         } else if text.pieces.count == 1, let time = text.pieces[0].literal.flatMap({ Int($0) }) {
             do { source = .constant(try Self.nanoseconds(time, precision)) } catch {
                 throw WriteSyntax.Mistake(error, at: text.span)
@@ -53,24 +64,23 @@ struct PointTime: BitwiseCopyable {
     }
 
     /// Since 1970.
-    /// - Parameter nanosecond: see ``NanosecondRenderer``.
-    func nanoseconds(_ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError) -> Int {
+    func nanoseconds(_ reader: inout PlaceholderReader, _ row: RowTime) throws(EvaluationError) -> Int {
         switch source {
         case .constant(let time): return time
         case .implicit:
             let value = reader.column("timestamp")
-            if value.isUndefined || value.kind == .null { break }
-            if value.kind == .integer, value.integer == reader.context.eventMilliseconds { break }
+            if value.isUndefined || value.kind == .null || row.isColumn(value) { break }
             do { return try nanoseconds(value, .ms, reader.arena) } catch {
                 throw reader.context.failure(error, in: "the rule's output \"timestamp\"")
             }
-        case .placeholder(let placeholder, let unit):
+        case .placeholder(let placeholder, let unit, let isTimestamp):
             do throws(EvaluationError) {
-                guard let value = try reader.value(of: placeholder, isTyped: true) else { break }
+                guard var value = try reader.value(of: placeholder, isTyped: true) else { break }
+                if isTimestamp, row.isColumn(value) { value = .integer(Int(row.message.milliseconds)) }
                 return try nanoseconds(value, unit, reader.arena)
             } catch { throw reader.context.failure(error, in: "\(placeholder.name) in write_syntax") }
         }
-        return cut(try Self.nanoseconds(Int(reader.context.eventMilliseconds), .ms, plus: nanosecond), of: .ms)
+        return cut(try Self.nanoseconds(Int(row.message.milliseconds), .ms, plus: row.nanosecond), of: .ms)
     }
 
     private func nanoseconds(_ value: Value, _ unit: TimePrecision, _ arena: Arena) throws(EvaluationError) -> Int {

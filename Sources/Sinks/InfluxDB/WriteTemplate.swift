@@ -24,10 +24,10 @@ final class WriteTemplate: @unchecked Sendable {
     }
 
     /// Appends a row's lines, each with its end and a time in nanoseconds.
-    func append(to output: OutputBuffer, _ reader: inout PlaceholderReader, nanosecond: Int) throws(EvaluationError) {
+    func append(to output: OutputBuffer, _ reader: inout PlaceholderReader, at time: RowTime) throws(EvaluationError) {
         let start = output.count
         for index in points.indices {
-            guard try points[index].append(to: output, &reader, nanosecond: nanosecond) else {
+            guard try points[index].append(to: output, &reader, at: time) else {
                 throw reader.context.failure(
                     LineProtocol.failure("no field has a value"),
                     in: points.count == 1 ? "write_syntax" : "point \(index + 1) of write_syntax")

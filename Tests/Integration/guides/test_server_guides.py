@@ -97,8 +97,11 @@ def test_redis(sluice, closing):
 def test_influxdb(sluice, closing):
     server = closing(InfluxDB()).start()
     broker = store_first_rows(sluice, "## InfluxDB", server)
-    assert "field type conflict" in shown_dead_letter(broker)
+    assert "float" in shown_dead_letter(broker)
     assert [(point["tags"], point["fields"]) for point in server.points()] == [({"device": "oven"}, {"temp": 21.5})]
+    run(blocks("databases", "sh")[0].splitlines()[2].replace("warm", "22.5"), broker)
+    wait_for_counters(broker, "readings", success=2)
+    assert server.points()[-1]["fields"] == {"temp": 22.5}
 
 
 def test_kafka(sluice, closing, certificates):
