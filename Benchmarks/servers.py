@@ -28,6 +28,8 @@ from support.waiting import wait_for
 ROWS, RUNS = 300_000, 3
 # The actions' default `batch.max_messages`.
 BATCH = 1000
+BATCHED: dict[str, Any] = {"batch": {"max_messages": BATCH}}
+LINE: dict[str, Any] = {"write_syntax": 'flow,client=${clientid} topic="${topic}",payload="${payload}"'}
 SQL = 'SELECT clientid, topic, payload FROM "w/#"'
 
 
@@ -40,7 +42,17 @@ def broker(form: str, action: dict[str, Any]) -> Iterator[Sluice]:
 
 
 def wait_for_rows(node: Sluice) -> None:
-    wait_for(lambda: node.sink("out")["success"] >= ROWS, 300, "all rows")
+    """Each question costs the node as much as a thousand rows, so it is asked often only near the expected end."""
+    began, first = time.monotonic(), node.sink("out")["success"]
+    delay = 0.3
+    while first < ROWS:
+        time.sleep(delay)
+        done, elapsed = node.sink("out")["success"], time.monotonic() - began
+        if done >= ROWS:
+            return
+        if elapsed > 300:
+            sys.exit(f"servers.py: the action has not sent its rows in 300 s: {node.sink('out')}")
+        delay = min(max(0.02, 0.5 * elapsed * (ROWS - done) / max(1, done - first)), 1)
 
 
 def check_stored(count: int | str) -> None:
@@ -59,11 +71,7 @@ def rows_per_second(form: str, action: dict[str, Any]) -> float:
         publish(node, "w/%i", ROWS)
         began = time.monotonic()
         node.ask("sinks resume", "out")
-        # A run may take under a second, for which `wait_for` polls too seldom.
-        while node.sink("out")["success"] < ROWS:
-            if time.monotonic() - began > 300:
-                sys.exit(f"servers.py: the {form} action has not sent its rows in 300 s: {node.sink('out')}")
-            time.sleep(0.02)
+        wait_for_rows(node)
         return ROWS / (time.monotonic() - began)
 
 
@@ -114,13 +122,19 @@ def redis() -> tuple[float, float]:
 
 def influxdb() -> tuple[float, float]:
     """Both send the same three columns in batches of the same size."""
-    batch = {"batch": {"max_messages": BATCH}}
     with contextlib.closing(InfluxDB()) as server:
-        line = {"write_syntax": 'flow,client=${clientid} topic="${topic}",payload="${payload}"'}
-        own = cpu_per_row("influxdb", server.start().keys | line | batch)
+        own = cpu_per_row("influxdb", server.start().keys | LINE | BATCHED)
         check_stored(server.count("flow", "payload"))
     with receiver() as url:
-        return own, cpu_per_row("webhook", {"url": url} | batch)
+        return own, cpu_per_row("webhook", {"url": url} | BATCHED)
+
+
+def line_protocol() -> tuple[float, float]:
+    """Both send to the webhook's receiver. InfluxDB is slower than the publishers, which adds a backlog's cost."""
+    with receiver() as url:
+        own = cpu_per_row("influxdb", {"server": url, "database": "flow"} | LINE | BATCHED)
+    with receiver() as url:
+        return own, cpu_per_row("webhook", {"url": url} | BATCHED)
 
 
 def kafka() -> tuple[float, float]:
@@ -157,6 +171,7 @@ MEASURES = {
     "mysql": (mysql, "MySQL: {:,.0f} rows/s; bare multi-row INSERT with libmariadb: {:,.0f}"),
     "redis": (redis, "Redis: {:,.0f} rows/s; bare pipelined hiredis: {:,.0f}"),
     "influxdb": (influxdb, "InfluxDB: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
+    "line-protocol": (line_protocol, "The same to one receiver: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
     "kafka": (kafka, "Kafka: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
     "mqtt": (mqtt, "MQTT bridge: {:.1f} µs of CPU per message; Mosquitto's bridge: {:.1f}"),
 }
