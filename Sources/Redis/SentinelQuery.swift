@@ -5,7 +5,7 @@ import Synchronization
 /// What the sentinels say of the primary.
 package struct RedisPrimary: Sendable {
     package let address: ServerAddress
-    /// The replicas that a failover could promote; nil if that is not known.
+    /// How many replicas must have a write for it to survive a failover: 0 if none could be promoted, nil if that is not known.
     package var replicas: Int?
 }
 

@@ -6,6 +6,10 @@ import ConfigSchema
 struct SentinelQuestion: Greeting {
     private enum Step { case auth, address, quorum, replicas, obsolete }
 
+    /// The milliseconds for which a replica still counts after it was declared down. A sentinel that has been cut off may declare
+    /// the other sentinels down a second later, and claims a quorum until then.
+    private static var downGrace: Int { 3000 }
+
     /// Set once the greeting has passed.
     private(set) var primary: RedisPrimary?
     /// The sentinel is cut off from the others, so it may have missed a failover.
@@ -16,6 +20,8 @@ struct SentinelQuestion: Greeting {
     private let purpose: RedisPurpose
     private var expected: [Step] = []
     private var hasLoggedIn = false
+    /// Also false if the user may not ask.
+    private var hasQuorum = false
 
     init(_ server: RedisServer, name: String, _ purpose: RedisPurpose) {
         self.server = server
@@ -36,9 +42,11 @@ struct SentinelQuestion: Greeting {
             throw RedisError(refusal, context: context)
         case (.address, let refusal?): try take(refusal, on: link)
         case (.address, nil): primary = RedisPrimary(address: try address(reply, from: link.address))
-        case (.quorum, let refusal): isLastResort = refusal?.message.hasPrefix("NOQUORUM") == true
+        case (.quorum, let refusal):
+            hasQuorum = refusal == nil
+            isLastResort = refusal?.message.hasPrefix("NOQUORUM") == true
         case (.replicas, nil):
-            let count = promotableReplicas(reply)
+            let count = requiredReplicas(reply)
             primary?.replicas = count
         case (.auth, nil), (.replicas, _?), (.obsolete, _): break
         }
@@ -82,15 +90,17 @@ struct SentinelQuestion: Greeting {
         return address
     }
 
+    /// `WAIT` counts any replica, so one that cannot be promoted is required too; it could otherwise answer for one that can.
     /// The flag `disconnected` does not exclude a replica, since its promotion closes the sentinels' connections.
-    private func promotableReplicas(_ reply: RedisReply) -> Int {
+    private func requiredReplicas(_ reply: RedisReply) -> Int {
         let all = reply.values.indices.filter { reply.values[$0].depth == 1 }.map(reply.members(at:))
-        let count = all.count { replica in
-            let hasAnswered = replica["runid"]?.isEmpty == false && replica["flags"]?.contains("s_down") == false
+        let working = all.filter { replica in
+            let isDown = (replica["s-down-time"].flatMap { Int($0) } ?? 0) > Self.downGrace
             let hasNeverSynchronized = replica["master-link-down-time"]?.hasPrefix("-") == true
-            return hasAnswered && !hasNeverSynchronized && replica["slave-priority"] != "0"
+            return replica["runid"]?.isEmpty == false && !isDown && !hasNeverSynchronized
         }
+        if working.contains(where: { $0["slave-priority"] != "0" }) { return working.count }
         // The other sentinels may see a replica that this one does not.
-        return isLastResort ? max(count, min(1, all.count)) : count
+        return !hasQuorum && all.contains { $0["slave-priority"] != "0" } ? working.count + 1 : 0
     }
 }

@@ -176,7 +176,8 @@ def test_logins_follow_a_sentinel_failover(sluice, closing):
     assert "send the secret" in node.api.request("PUT", PATH, moved).text
     assert login(node, "ada") == 0
     primary.kill()
-    wait_for(lambda: sentinel.primary_port() == replica.port, 30)
+    sentinel.detect_failures()
+    wait_for(lambda: sentinel.primary_port() == replica.port, 60)
     RedisStore(replica).run(("HSET", f"{prefix}:new", "password_hash", DIGEST, "salt", "pepper"))
     wait_for(lambda: login(node, "new") == 0)
     wait_for(lambda: alarms(node) == [])

@@ -53,7 +53,8 @@ class Redis(ServerProcess):
 
 
 class Sentinel(Redis):
-    """Watches `primary` under the name `main`, and asks for no password."""
+    """Watches `primary` under the name `main`, and asks for no password. Until `detect_failures`, it declares no server
+    down, so that a busy machine causes no failover."""
 
     def __init__(self, primary, certificates=None, *lines):
         self.primary = primary
@@ -61,7 +62,7 @@ class Sentinel(Redis):
 
     def settings(self):
         settings = [f"monitor main 127.0.0.1 {self.primary.port} 1", f"auth-pass main {PASSWORD}"]
-        settings += ["down-after-milliseconds main 500", "failover-timeout main 2000"]
+        settings += ["down-after-milliseconds main 600000", "failover-timeout main 5000"]
         return [f"sentinel {line}" for line in settings]
 
     def command(self):
@@ -74,6 +75,10 @@ class Sentinel(Redis):
     def keys(self):
         place = {"redis_type": "sentinel", "servers": f"127.0.0.1:{self.port}", "sentinel": "main"}
         return place | {"password": "${env:DATABASE_PASSWORD}"}
+
+    def detect_failures(self):
+        with self.client() as client:
+            client.sentinel_set("main", "down-after-milliseconds", 1000)
 
     def primary_port(self):
         with self.client() as client:
