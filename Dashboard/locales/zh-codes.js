@@ -28,7 +28,7 @@ const ALARMS = {
   rows_lost: "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。",
   rows_not_replicated: "本应复制的记录目前只保存在此节点上。请启动缺失的核心节点，并保留此节点的数据目录。",
   rows_refused: "接收方连续拒绝记录，没有一条投递成功。请查看最近一次响应，修复动作或接收方，然后重放死信。",
-  redis_replication: "Redis 主节点没有可用的副本，或副本未确认写入。请检查副本和 WAIT 权限，或设置 wait_for_replicas: false。",
+  redis_replication: "Redis 主节点没有可用的副本，或拒绝 WAIT，故障转移可能丢失数据。请检查副本和 WAIT 权限，或设置 wait_for_replicas: false。",
   rows_unaffected: "许多记录的语句没有影响表中的任何行。请检查主键、ON CONFLICT 和 WHERE；如果这是预期行为，请设置 allow_unaffected。",
   payloads_invalid: "多条消息的 Payload 不符合声明的格式或验证规则。请在“主题”页面的“Payload 格式”中查看最近的错误。",
   rule_failing: "该规则多次执行出错，或其状态拒绝了输入。请在规则页面查看最近一次错误。",

@@ -14,6 +14,10 @@ package struct RedisRefusal: Sendable {
         /// The user may not access this key or channel.
         case forbiddenKey
         case wrongType
+        /// An unknown or misplaced option.
+        case syntax
+        /// An argument, or the stored value of an `INCR`, is not a valid number.
+        case number
         /// An argument or the stored value does not fit the command.
         case value
         case unknown
@@ -41,14 +45,21 @@ package struct RedisRefusal: Sendable {
         (.command, ["Error compiling script", "Unknown Redis command called", "ACL failure in script"]),
         (.command, ["The user executing the script can't", "This Redis command is not allowed"]),
         (.wrongType, ["WRONGTYPE"]),
-        (.value, ["value is not an integer or out of range", "value is not a valid float", "syntax error"]),
+        (.syntax, ["syntax error", "Unsupported option"]),
+        (.number, ["value is not an integer or out of range", "value is not a valid float", "invalid expire time"]),
         (
             .value,
             ["hash value is not an integer", "hash value is not a float", "increment or decrement would overflow"]
         ),
-        (.value, ["invalid expire time", "Invalid stream ID", "invalid longitude,latitude pair", "no such key"]),
+        (.value, ["Invalid stream ID", "invalid longitude,latitude pair", "no such key"]),
         (.value, ["The ID specified in XADD is equal or smaller", "The ID specified in XADD must be greater"]),
         (.value, ["string exceeds maximum allowed size", "Protocol error: invalid bulk length"]),
+    ]
+
+    /// What only a running script's errors contain. The first ones mark an error that it has not caught.
+    private static let scriptMarks = [
+        ", on @user_", "Error running script", "Unknown Redis command called", "ACL failure in script",
+        "The user executing the script can't", "This Redis command is not allowed",
     ]
 
     package let cause: Cause
@@ -71,7 +82,7 @@ package struct RedisRefusal: Sendable {
         code = word.count > 2 && word != "ACL" && word != "SELECT" && word.allSatisfy(\.isUppercase) ? "\(word)" : "ERR"
         switch cause {
         case .unknown: summary = nil
-        case .value: summary = found.map { "ERR \($0.beginning)" }
+        case .syntax, .number, .value: summary = found.map { "ERR \($0.beginning)" }
         case .wrongType: summary = "WRONGTYPE the key holds a value of another type"
         case .forbiddenKey: summary = "NOPERM the user may not access the key or channel"
         case .cluster, .crossSlot: summary = "the server is a node of a cluster, and \(Self.clusterAdvice)"
@@ -79,6 +90,9 @@ package struct RedisRefusal: Sendable {
         default: summary = Self.withoutArguments(inner)
         }
     }
+
+    /// Whether a script had begun to run, so that it may have written.
+    package var isFromScript: Bool { Self.scriptMarks.contains { message.firstRange(of: $0) != nil } }
 
     /// For a command that is not a script, since a script may quote anything.
     var withoutArguments: String { Self.withoutArguments(message[...]) }

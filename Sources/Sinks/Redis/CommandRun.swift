@@ -13,6 +13,8 @@ final class CommandRun {
     var stored: [Int] = []
     /// Why the rows without a result have to wait.
     private(set) var failure: ServerError?
+    /// Whether the command has succeeded, in this run or an earlier one.
+    private(set) var hasStoredRow: Bool
 
     private let transfer: Transfer
     private let renderer: RedisRenderer
@@ -28,7 +30,8 @@ final class CommandRun {
     /// The round has not run, and is to be sent again without a transaction.
     private var spansShards = false
 
-    init(_ transfer: Transfer, _ renderer: RedisRenderer, keepsOrder: Bool, on link: RedisLink) {
+    init(_ transfer: Transfer, _ renderer: RedisRenderer, keepsOrder: Bool, hasStoredRow: Bool, on link: RedisLink) {
+        self.hasStoredRow = hasStoredRow
         self.transfer = transfer
         self.renderer = renderer
         self.keepsOrder = keepsOrder
@@ -88,6 +91,7 @@ final class CommandRun {
             note(refusal, isQueuing ? .queued : .alone, of: position)
         } else if !isQueuing {
             stored.append(position)
+            hasStoredRow = true
         }
     }
 
@@ -101,6 +105,7 @@ final class CommandRun {
         else {
             throw RedisError(.command, "the reply to EXEC does not match the transaction")
         }
+        hasStoredRow = hasStoredRow || reply.values.dropFirst().contains { $0.kind != .error }
         for (row, result) in zip(round, reply.values.dropFirst()) {
             if let refusal = reply.refusal(result) { note(refusal, .executed, of: row) } else { stored.append(row) }
         }
@@ -113,7 +118,7 @@ final class CommandRun {
             spansShards = true
             return
         }
-        var error = RedisErrors.judge(refusal, stage, of: renderer.command)
+        var error = RedisErrors.judge(refusal, stage, of: renderer.command, hasStoredRow: hasStoredRow)
         if error.concernsOneRow {
             // At `EXEC`, a key has been forbidden since its command was queued. The next attempt shows which.
             guard let row else {

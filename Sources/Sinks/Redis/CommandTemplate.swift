@@ -27,6 +27,9 @@ struct CommandTemplate: Sendable {
     /// a payload that looks like such a result adds no argument to a complete command.
     let fieldLists: [Int]
 
+    /// Whether an error about a number may be one about the key's value.
+    var readsStoredNumber: Bool { name.hasPrefix("INCR") || name.hasPrefix("DECR") }
+
     init(_ items: [String], extensions: Bool) {
         let name = items[0].uppercased()
         let templates = items.map { Template.compile($0, extensions: extensions) }
@@ -36,8 +39,8 @@ struct CommandTemplate: Sendable {
         let hasOneKey = !isScript && !Self.withOtherKeys.contains(name) && (!hasSuffix || name == "HMSET")
         let keyCount = isScript && items.count > 2 ? Int(items[2]) : nil
         let keysEnd = keyCount.map { 3 + min($0, items.count) } ?? (hasOneKey ? 2 : items.count)
-        let firstField =
-            name == "HSET" || name == "HMSET" ? 2 : name == "XADD" ? items.firstIndex(of: "*").map { $0 + 1 } : nil
+        let entryID = name == "XADD" ? items.dropFirst(2).firstIndex { $0 == "*" || $0.hasSuffix("-*") } : nil
+        let firstField = name == "HSET" || name == "HMSET" ? 2 : entryID.map { $0 + 1 }
         let pairs = min(firstField ?? items.count, items.count)..<items.count
         self.items = items
         self.name = name
@@ -48,7 +51,13 @@ struct CommandTemplate: Sendable {
         hasLiteralKeys = literalCount >= min(keysEnd, items.count)
         fieldLists = pairs.filter { index in
             !pairs.count.isMultiple(of: 2) && (index - pairs.lowerBound).isMultiple(of: 2)
-                && templates[index].isSingleValue && templates[index].placeholders.first?.kind == .value
+                && Self.mayBeFunctionResult(templates[index])
         }
+    }
+
+    /// A function's result is a whole output of the rule.
+    private static func mayBeFunctionResult(_ template: Template) -> Bool {
+        guard template.isSingleValue, let placeholder = template.placeholders.first else { return false }
+        return placeholder.kind == .value && placeholder.path.count == 1 && placeholder.path != ["payload"]
     }
 }

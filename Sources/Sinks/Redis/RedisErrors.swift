@@ -3,8 +3,9 @@ import Redis
 
 /// What the server's errors mean for the rows.
 ///
-/// Redis cannot roll back, and a script may write before it fails. So an error that Redis has returned from running a command is
-/// judged by its words and the template alone: a row in doubt and its witness would be run again. [ADR-0041]
+/// Redis cannot roll back, and a script may write before it fails. So a script that has begun to run is never sent again, and most
+/// errors are judged by their words and the template alone. Until a first row is stored, an error of the arguments may be that of a
+/// literal item, and needs a witness. Such a row fails in every attempt, so its witness is not sent again. [ADR-0056]
 enum RedisErrors {
     /// Where a row's command was refused.
     enum Stage {
@@ -24,22 +25,30 @@ enum RedisErrors {
             code: error.refusal?.code)
     }
 
-    static func judge(_ refusal: RedisRefusal, _ stage: Stage, of command: CommandTemplate) -> ServerError {
-        let failed =
-            command.isScript && stage != .queued ? "the script has failed" : "the server has refused the command"
+    /// - Parameter hasStoredRow: whether the command has ever succeeded.
+    static func judge(
+        _ refusal: RedisRefusal, _ stage: Stage, of command: CommandTemplate, hasStoredRow: Bool
+    ) -> ServerError {
+        let mayHaveWritten = command.isScript && stage != .queued
+        let failed = mayHaveWritten ? "the script has failed" : "the server has refused the command"
         let reason = refusal.summary ?? "\(failed); the delivery log has its message"
         var error = ServerError(verdict: .permanent(reason: reason), code: refusal.code, message: refusal.message)
         switch refusal.cause {
+        // Redis raises these in a script only before its first write.
         case .temporary, .connectionLimit: error.verdict = .retryable(reason: reason)
+        case _ where mayHaveWritten && refusal.isFromScript: break
         case .login, .cluster, .crossSlot, .command: error.verdict = .paused(reason: reason)
         case .forbiddenKey:
             error.verdict = command.hasLiteralKeys ? .paused(reason: reason) : .obstructed(reason: reason)
-        case .wrongType where command.hasLiteralKeys && !command.isScript: error.verdict = .paused(reason: reason)
+        case _ where mayHaveWritten: break
+        case .wrongType where command.hasLiteralKeys: error.verdict = .paused(reason: reason)
         case .unknown where stage == .queued: error.verdict = .paused(reason: reason)
-        case .unknown where stage == .alone && !command.isScript: error.culprit = .unknown
-        case .wrongType, .value, .unknown:
-            // All rows have the same command.
-            if command.literalCount == command.items.count { error.verdict = .paused(reason: reason) }
+        // All rows have the same command.
+        case _ where command.literalCount == command.items.count: error.verdict = .paused(reason: reason)
+        case .unknown where stage == .alone: error.culprit = .unknown
+        case .syntax where !hasStoredRow: error.culprit = .unknown
+        case .number where !hasStoredRow && !command.readsStoredNumber: error.culprit = .likelyRow
+        case .syntax, .number, .wrongType, .value, .unknown: break
         }
         return error
     }

@@ -8,6 +8,8 @@ import RuleEngine
 final class RedisRenderer: RecordRenderer {
     private struct Argument: Sendable {
         let template: Template
+        /// It is one placeholder for a value, without a filter.
+        let isValue: Bool
         /// See ``CommandTemplate/fieldLists``.
         let mayListFields: Bool
     }
@@ -33,7 +35,10 @@ final class RedisRenderer: RecordRenderer {
         }
         beginning = Array(literals.bytes)
         arguments = compiled.indices.dropFirst(command.literalCount).map {
-            Argument(template: compiled[$0], mayListFields: command.fieldLists.contains($0))
+            Argument(
+                template: compiled[$0],
+                isValue: compiled[$0].isSingleValue && compiled[$0].placeholders.first?.kind == .value,
+                mayListFields: command.fieldLists.contains($0))
         }
         showsDeliveryID = templates.placeholders.contains { $0.kind == .meta }
         self.command = command
@@ -45,24 +50,29 @@ final class RedisRenderer: RecordRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        var lacksFields = !command.fieldLists.isEmpty
+        var fieldLists = 0
         do throws(EvaluationError) {
             for argument in arguments {
-                if lacksFields, argument.mayListFields,
-                    try appendFields(argument.template.value(row: row, context: context), to: output)
-                {
-                    lacksFields = false
+                let value = argument.isValue ? try argument.template.value(row: row, context: context) : .undefined
+                if argument.mayListFields, try appendFields(value, to: output) {
+                    fieldLists += 1
                 } else {
                     try output.appendField { () throws(EvaluationError) in
-                        try argument.template.render(row: row, into: output, context: context)
+                        switch value.kind {
+                        case .string: output.append(value.bytes)
+                        case .integer: output.append(decimal: value.integer)
+                        // As a template's text, a float loses digits, and a list of numbers may become characters.
+                        case .float, .array: try context.arena.appendJSON(value, to: output, undefinedAs: .null)
+                        default: try argument.template.render(row: row, into: output, context: context)
+                        }
                     }
                 }
                 guard output.count - start <= context.arena.limit else { throw .memoryLimit }
             }
-            guard !lacksFields else {
+            guard command.fieldLists.isEmpty || fieldLists == 1 else {
                 throw .badArgument(
                     function: "redis",
-                    reason: "a field lacks its value, and no item is a result of map_to_redis_hset_args")
+                    reason: "a field lacks its value, so exactly one item must be a result of map_to_redis_hset_args")
             }
         } catch { throw context.failure(error, in: "command_template") }
         return RenderedParts(headers: output.count - start)

@@ -22,6 +22,7 @@ final class RedisWriter: ServerConnection {
     private var run: CommandRun?
     /// The link's progress when the transfer has found it open. If it fails without more, it may have been dead for long.
     private var reusedAt: Int?
+    private var hasStoredRow = false
     private var hasLoggedRounds = false
 
     init(
@@ -80,6 +81,10 @@ final class RedisWriter: ServerConnection {
         guard isDone else { return }
         let failure = run.take()?.failure
         self.transfer = nil
+        // The connection stays, since `WAIT` covers only its own writes.
+        if let lag = replicaWait?.lag {
+            return transfer.end(ServerError(verdict: .paused(reason: lag, after: .zero, fault: .setup)))
+        }
         // A new connection may reach another server.
         if failure != nil { close() }
         transfer.end(failure)
@@ -132,15 +137,21 @@ final class RedisWriter: ServerConnection {
     }
 
     private func write(_ transfer: Transfer, on link: RedisLink, replicas: Int?) throws(RedisError) -> Bool {
-        let run = self.run ?? CommandRun(transfer, renderer, keepsOrder: keepsOrder, on: link)
+        if run == nil, let replicaWait {
+            if replicaWait.lag != nil, try !replicaWait.advance(on: link, replicas: replicas) { return false }
+            if replicaWait.lag != nil || replicaWait.confirmRemembered(in: transfer) { return true }
+        }
+        let run =
+            self.run ?? CommandRun(transfer, renderer, keepsOrder: keepsOrder, hasStoredRow: hasStoredRow, on: link)
         self.run = run
         logRounds(on: link)
         // The rows of earlier rounds must not be sent again if the connection fails.
         defer { if replicaWait == nil { confirm(run, transfer) } }
         guard try run.advance() else { return false }
+        hasStoredRow = run.hasStoredRow
         guard let replicaWait, !run.stored.isEmpty else { return true }
         guard try replicaWait.advance(on: link, replicas: replicas) else { return false }
-        confirm(run, transfer)
+        if replicaWait.lag == nil { confirm(run, transfer) } else { replicaWait.remember(run.stored, of: transfer) }
         return true
     }
 

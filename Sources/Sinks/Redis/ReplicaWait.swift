@@ -1,15 +1,22 @@
 import Buffers
 import Redis
+import RowQueue
 
-/// Waits until the replicas that Sentinel could promote have all that a connection has written. Redis replicates after it has
-/// answered, so a failover would otherwise lose confirmed rows. Confined to the sink's thread.
+/// Waits until the replicas have all that a connection has written. Redis replicates after it has answered, so a failover would
+/// otherwise lose confirmed rows. Confined to the sink's thread.
 ///
-/// While a replica lags, only `WAIT` is repeated, so no row is duplicated. That ends when it catches up, when the sentinels
-/// declare it down, or when they name another primary.
+/// While a replica lags, transfers fail, so that the action shows it. Their rows are remembered and only `WAIT` is repeated, so
+/// none is duplicated. That ends when it catches up, when the sentinels declare it down, or when they name another primary.
 final class ReplicaWait {
-    /// The milliseconds of lag after which the alarm is raised.
+    /// The milliseconds of lag after which transfers fail.
     private static let maxLag: Int64 = 3000
+    /// Of the remembered rows that have not come again, as after `sinks skip`.
+    private static let maxLeftOver = 65_535
 
+    /// Why the last wait has failed. No further row is sent meanwhile.
+    private(set) var lag: String?
+    /// The rows of failed transfers that the primary has. Once there is no ``lag``, the replicas have them too.
+    private var written: Set<DeliveryID> = []
     /// Of one `WAIT`, in milliseconds.
     private let timeout: Int64
     private let setAlarm: (String?) -> Void
@@ -17,7 +24,7 @@ final class ReplicaWait {
     /// The replicas that the running `WAIT` asks for, and when the first one was sent.
     private var pending: (replicas: Int, since: Int64)?
 
-    /// - Parameter setAlarm: with nil, ends it.
+    /// - Parameter setAlarm: says that rows are confirmed without a replica; with nil, ends that.
     init(timeout: Int64, setAlarm: @escaping (String?) -> Void) {
         self.timeout = timeout
         self.setAlarm = setAlarm
@@ -25,27 +32,46 @@ final class ReplicaWait {
 
     deinit { report(nil) }
 
-    func cancel() { pending = nil }
+    /// The connection has ended, and the next one may reach another primary.
+    func cancel() {
+        pending = nil
+        if lag.take() != nil { written = [] }
+    }
+
+    /// - Parameter rows: of the transfer that fails for the ``lag``.
+    func remember(_ rows: [Int], of transfer: Transfer) {
+        if written.count > Self.maxLeftOver { written = [] }
+        written.formUnion(rows.lazy.map { transfer.rows[$0].id })
+    }
+
+    /// - Returns: whether the transfer has any of the remembered rows.
+    func confirmRemembered(in transfer: Transfer) -> Bool {
+        assert(lag == nil, "The replicas have the rows.")
+        guard !written.isEmpty else { return false }
+        let rows = transfer.rows.indices.filter { written.remove(transfer.rows[$0].id) != nil }
+        for row in rows { transfer.confirm(row) }
+        return !rows.isEmpty
+    }
 
     /// - Parameter replicas: see ``RedisPrimary/replicas``.
-    /// - Returns: whether the wait has ended.
+    /// - Returns: whether the wait has ended, with or without a ``lag``.
     func advance(on link: RedisLink, replicas: Int?) throws(RedisError) -> Bool {
         while true {
             if let (wanted, since) = pending {
                 guard let reply = try link.nextReply() else { return false }
                 if let refusal = reply.refusal { return try end(refusal, link) }
-                guard reply.number < wanted else { return end(alarm: nil) }
-                if MonotonicClock.milliseconds - since >= Self.maxLag {
-                    report(
-                        "a replica of the primary \(link.address) does not acknowledge its writes, so rows stay queued; "
-                            + "check the replicas, or set wait_for_replicas: false")
+                guard reply.number < wanted else { return end() }
+                guard lag == nil, MonotonicClock.milliseconds - since < Self.maxLag else {
+                    return end(
+                        lag: "only \(reply.number) of \(wanted) replicas acknowledge the writes of the primary "
+                            + "\(link.address); check the replicas and the sentinels, or set wait_for_replicas: false")
                 }
             }
             let wanted = replicas ?? 1
             guard wanted > 0 else {
                 return end(
-                    alarm: "the primary \(link.address) has no working replica, so a failover can lose rows; "
-                        + "start a replica, or set wait_for_replicas: false")
+                    alarm: "the primary \(link.address) has no working replica that Sentinel could promote, so a "
+                        + "failover can lose rows; start a replica, or set wait_for_replicas: false")
             }
             pending = (wanted, pending?.since ?? MonotonicClock.milliseconds)
             try link.send("WAIT", "\(wanted)", "\(timeout)")
@@ -62,7 +88,8 @@ final class ReplicaWait {
                 + "lose rows; allow the user +wait, or set wait_for_replicas: false")
     }
 
-    private func end(alarm: String?) -> Bool {
+    private func end(alarm: String? = nil, lag: String? = nil) -> Bool {
+        self.lag = lag
         pending = nil
         report(alarm)
         return true

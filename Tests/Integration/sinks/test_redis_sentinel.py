@@ -4,12 +4,13 @@ import socket
 
 import pytest
 
-from support.broker import free_port
+from support.broker import free_port, merge, to_yaml
 from support.cluster import alarms
 from support.killing import Publisher
 from support.processes import PASSWORD
+from support.redis_proxy import RedisProxy
 from support.redis_server import Redis, Sentinel, replicated
-from support.servers import RedisTarget, wait_for_alarm, wait_for_counters
+from support.servers import FAST, RedisTarget, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "redis:out~1"
@@ -45,6 +46,7 @@ def test_no_row_is_lost_in_a_failover_under_load(sluice, closing, cause):
         assert alarms(broker) == []
         if cause == "crash":
             primary.kill()
+            sentinel.detect_failures()
         else:
             # The old primary goes on taking writes, which no replica gets.
             command(sentinel, "SENTINEL", "FAILOVER", "main")
@@ -52,6 +54,7 @@ def test_no_row_is_lost_in_a_failover_under_load(sluice, closing, cause):
         stored = len(target.rows())
         wait_for(lambda: len(target.rows()) > stored, 60)
         primary.kill()
+        sentinel.detect_failures()
         wait_for_alarm(broker, ALARM, f"127.0.0.1:{replica.port} has no working replica")
         for publisher in publishers:
             publisher.finish()
@@ -63,19 +66,22 @@ def test_no_row_is_lost_in_a_failover_under_load(sluice, closing, cause):
 
 def test_rows_wait_for_a_lagging_replica_and_are_not_repeated(sluice, client, closing):
     primary, replica, sentinel = replicated(closing)
-    command(sentinel, "SENTINEL", "SET", "main", "down-after-milliseconds", 600_000)
     target = target_of(sentinel, primary)
-    broker = sluice(rules=target.rules(timeout={"total": "2s"}), env=target.environment)
+    broker = sluice(rules=target.rules(), env=target.environment)
     publisher = client(broker, "a")
     publish(publisher, [0])
     wait_for_counters(broker, SINK, success=1)
     with replica.stopped():
         publish(publisher, range(1, 20))
-        wait_for_alarm(broker, ALARM, "does not acknowledge")
+        wait_for_alarm(broker, f"action:{SINK}", "only 0 of 1 replicas acknowledge")
+        retried = broker.sink(SINK)["retried"]
+        wait_for(lambda: broker.sink(SINK)["retried"] > retried)
         assert broker.sink(SINK)["success"] == 1
-    wait_for_counters(broker, SINK, success=20, retried=0)
-    assert len(target.rows()) == 20
-    assert alarms(broker) == []
+        assert broker.ask("sinks show", SINK)["status"] == "disconnected"
+    wait_for_counters(broker, SINK, success=20)
+    assert broker.ask("sinks show", SINK)["status"] == "connected"
+    assert [row[1] for row in target.rows()] == [str(number) for number in range(20)]
+    wait_for(lambda: alarms(broker) == [])
 
     primary.set_user("~*", "+@all", "-wait", "-@dangerous")
     broker.write_rules("out.yaml", target.rules(username="sluice")["out.yaml"])
@@ -89,6 +95,49 @@ def test_rows_wait_for_a_lagging_replica_and_are_not_repeated(sluice, client, cl
         target.wait_for({"a": list(range(22))})
         wait_for_counters(broker, SINK, queuing=0, inflight=0)
     assert len(target.rows()) == 22
+
+
+def test_the_sentinel_decides_how_many_replicas_must_have_a_row(sluice, client, closing):
+    primary = closing(Redis()).start()
+
+    def encode(value):
+        if isinstance(value, dict):
+            return encode([item for member in value.items() for item in member])
+        if isinstance(value, list):
+            return b"*%d\r\n" % len(value) + b"".join(map(encode, value))
+        return f"${len(str(value))}\r\n{value}\r\n".encode()
+
+    def rule(name, replicas, quorum):
+        replies = {b"ckquorum": quorum + b"\r\n", b"replicas": encode(replicas)}
+        replies[b"get-master-addr-by-name"] = encode(["127.0.0.1", primary.port])
+        sentinel = closing(RedisProxy(primary.port, lambda words: replies[words[1]]))
+        action = {"servers": f"127.0.0.1:{sentinel.port}", "sentinel": "main", "password": "${env:DATABASE_PASSWORD}"}
+        action["command_template"] = ["RPUSH", name, "${payload}"]
+        return {"sql": 'SELECT * FROM "t"', "actions": [{"redis": merge(FAST, action)}]}
+
+    working = {"runid": "a", "flags": "slave", "slave-priority": 100}
+    backup = working | {"slave-priority": 0}
+    down = working | {"flags": "s_down,slave", "s-down-time": 60_000}
+    cases = {
+        "backup": ([working, backup], b"+OK", 2),
+        "only_backup": ([down, backup], b"+OK", 0),
+        "down": ([down], b"+OK", 0),
+        "just_down": ([down | {"s-down-time": 900}], b"+OK", 1),
+        "cut_off": ([down], b"-NOQUORUM 1 usable Sentinels", 1),
+        "cut_off_with_backup": ([down, backup], b"-NOQUORUM 1 usable Sentinels", 2),
+        "forbidden": ([down], b"-NOPERM this user has no permissions to run the 'sentinel|ckquorum' command", 1),
+    }
+    rules = {name: rule(name, replicas, quorum) for name, (replicas, quorum, _) in cases.items()}
+    broker = sluice(rules={"r.yaml": to_yaml({"version": 1, "rules": rules})}, env=primary.environment)
+    client(broker).publish("t", "1", qos=1)
+    for name, (_, _, required) in cases.items():
+        sink = f"redis:{name}~1"
+        if required:
+            wait_for_alarm(broker, f"action:{sink}", f"only 0 of {required} replicas")
+        else:
+            wait_for_alarm(broker, f"redis_replication:{sink}", "no working replica")
+        wait_for_counters(broker, sink, success=0 if required else 1)
+        assert command(primary, "LLEN", name) == 1
 
 
 @pytest.mark.parametrize("own", [False, True], ids=["same password", "own password"])

@@ -30,19 +30,19 @@ def reader(closing, server):
     return closing(server.client())
 
 
+def rule_file(server, **cases):
+    """A rule for each name, on the topic of that name. A case is a command, or the action's keys with the rule's
+    `select`."""
+    rules = {}
+    for name, action in cases.items():
+        action = merge(FAST, server.keys | ({"command_template": action} if isinstance(action, list) else action))
+        rules[name] = {"sql": f'SELECT {action.pop("select", "*")} FROM "{name}"', "actions": [{"redis": action}]}
+    return to_yaml({"version": 1, "rules": rules})
+
+
 @pytest.fixture
 def start(sluice, server):
-    """One node with a rule for each name, on the topic of that name. A case is a command, or the action's keys with
-    the rule's `select`."""
-
-    def start(**cases):
-        rules = {}
-        for name, action in cases.items():
-            action = merge(FAST, server.keys | ({"command_template": action} if isinstance(action, list) else action))
-            rules[name] = {"sql": f'SELECT {action.pop("select", "*")} FROM "{name}"', "actions": [{"redis": action}]}
-        return sluice(rules={"r.yaml": to_yaml({"version": 1, "rules": rules})}, env=server.environment)
-
-    return start
+    return lambda **cases: sluice(rules={"r.yaml": rule_file(server, **cases)}, env=server.environment)
 
 
 def sink(name):
@@ -80,12 +80,23 @@ def test_each_item_is_one_argument_whatever_it_holds(start, client, server, clos
     assert stored == {b"raw": payload, b"n": b"9007199254740993", b"gone": b"undefined", b"": b"a b"}
 
 
+def test_lists_and_floats_are_stored_as_json(start, client, reader):
+    broker = start(list=["RPUSH", "list", "${payload.v}"])
+    values = [[72, 105], [1013, 1014], [], 1e-12, 0.1234567890123, 21.5, -7, True, None]
+    client(broker).publish_all("list", [json.dumps({"v": value}) for value in values], 1)
+    wait_for_counters(broker, sink("list"), success=len(values))
+    assert [json.loads(stored) for stored in reader.lrange("list", 0, -1)] == values
+
+
 def test_map_to_redis_hset_args_supplies_fields_and_values(start, client, reader):
     select = "map_to_redis_hset_args(payload) AS fields, qos"
     broker = start(
         hash={"command_template": ["HSET", "h", "${fields}"], "select": select},
-        stream={"command_template": ["XADD", "s", "*", "${fields}", "qos", "${qos}"], "select": select},
+        stream={"command_template": ["XADD", "s", "${qos}-*", "${fields}", "qos", "${qos}"], "select": select},
+        forged={"command_template": ["HSET", "f", "${a}", 1, "${fields}"], "select": select + ", payload.a AS a"},
     )
+    client(broker).publish("forged", json.dumps({"a": ["map_to_redis_hset_args", "admin", "1"]}), qos=1)
+    wait_for_counters(broker, sink("forged"), success=0, failed=1)
     for name in ("hash", "stream"):
         client(broker).publish_all(name, ['{"a": 1, "b c": "温"}', "{}"], 1)
     wait_for_counters(broker, sink("hash"), success=1, failed=1)
@@ -93,7 +104,7 @@ def test_map_to_redis_hset_args_supplies_fields_and_values(start, client, reader
     fields = {b"a": b"1", b"b c": "温".encode()}
     assert reader.hgetall("h") == fields
     assert [entry for _, entry in reader.xrange("s")] == [fields | {b"qos": b"1"}, {b"qos": b"1"}]
-    assert "has found no field" in json.dumps(letters(broker, 1))
+    assert "has found no field" in json.dumps(letters(broker, 2))
 
 
 @pytest.mark.parametrize("rules", [["+@all"], ["+incrby", "+eval"]], ids=["transactions", "rounds"])
@@ -114,6 +125,57 @@ def test_bad_rows_become_dead_letters_and_no_command_runs_twice(start, client, s
     assert found["BAD private"]["request"]["headers"]["4"] == "private"
     assert "private" not in broker.output + json.dumps(broker.ask("alarms activated"))
     assert ("one at a time" in broker.output) == ("+@all" not in rules)
+
+
+@pytest.mark.parametrize("rules", [["+multi", "+exec"], []], ids=["transactions", "rounds"])
+def test_a_script_that_fails_after_a_write_does_not_run_again(start, client, server, reader, rules):
+    server.set_user("~runs:*", "+eval", "+rpush", "+hset", *rules)
+    endings = {
+        "command": "redis.call('SET', KEYS[1], 1)",
+        "key": "redis.call('RPUSH', 'other', 1)",
+        "typo": "redis.call('EXPIER', KEYS[1], 1)",
+        "pairs": "redis.call('HSET', 'runs:h', 1, 2, 3)",
+        "caught": "return redis.pcall('SET', KEYS[1], 1)",
+    }
+
+    def action(name):
+        script = f"redis.call('RPUSH', KEYS[1], ARGV[1]) {endings[name]}"
+        return {"command_template": ["EVAL", script, 1, f"runs:{name}", "${payload}"], "username": "sluice"}
+
+    broker = start(**{name: action(name) for name in endings})
+    for name in endings:
+        client(broker).publish_all(name, numbers(3), 1)
+        wait_for_counters(broker, sink(name), failed=3, retried=0)
+        assert reader.lrange(f"runs:{name}", 0, -1) == numbers(3)
+
+
+def test_refusals_before_the_first_success_wait_for_a_row_that_is_stored_once(start, client, reader):
+    broker = start(score=["ZADD", "scores", "INCR", "${payload}", "m"])
+    publisher = client(broker)
+    # Redis takes this value for an option.
+    publisher.publish_all("score", ["NX"] * 3, 1)
+    wait_for_alarm(broker, sink("score"), "syntax error")
+    wait_for_counters(broker, sink("score"), failed=0)
+    publish_as_one_batch(broker, publisher, "score", ["1", "NX", "10", "100"])
+    wait_for_counters(broker, sink("score"), success=3, failed=4)
+    publisher.publish("score", "NX", qos=1)
+    wait_for_counters(broker, sink("score"), success=3, failed=5)
+    assert reader.zscore("scores", "m") == 111
+
+
+def test_a_wrong_literal_pauses_a_backlog_until_it_is_corrected(start, client, server, reader):
+    wrong = {"option": ["EXX", 60], "number": ["EX", "60s"]}
+    broker = start(**{name: ["SET", name + ":${payload}", 1, *items] for name, items in wrong.items()})
+    for name, text in (("option", "syntax error"), ("number", "not an integer")):
+        publish_as_one_batch(broker, client(broker), name, numbers(1500))
+        wait_for_alarm(broker, f"action:{sink(name)}", text)
+        wait_for_counters(broker, sink(name), success=0, failed=0)
+    corrected = {name: ["SET", name + ":${payload}", 1, "EX", 600] for name in wrong}
+    broker.write_rules("r.yaml", rule_file(server, **corrected))
+    broker.ask("rules reload")
+    for name in wrong:
+        wait_for_counters(broker, sink(name), queuing=0, inflight=0, failed=0)
+    assert reader.dbsize() == 3000
 
 
 @pytest.mark.parametrize("rules", [["+@all"], ["+rpush"]], ids=["transactions", "rounds"])
@@ -275,6 +337,8 @@ def test_mistakes_are_reported_at_their_places(tmp_path):
         (command('[EVAL, »"return ${payload}", 0]'), "error", "a script takes no placeholder"),
         (command('[EVAL, return 1, »"${payload}"]'), "error", "the number of keys"),
         (command('[HSET, k, »"t ${payload}"]'), "error", "in pairs"),
+        (command('[HSET, k, »"${payload}"]'), "error", "in pairs"),
+        (command('[HSET, k, t, "${payload.t}", »"${payload.at}"]'), "error", "in pairs"),
         (command("[SET, k, v, »EX 60]"), "warning", "one argument"),
         (command("[»GET, k]"), "warning", "stores nothing"),
     ]
