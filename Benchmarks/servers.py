@@ -131,7 +131,7 @@ def influxdb() -> tuple[float, float]:
 
 def line_protocol() -> tuple[float, float]:
     """Both send to the webhook's receiver. InfluxDB is slower than the publishers, which adds a backlog's cost."""
-    with receiver() as url:
+    with receiver(faults="--status 204") as url:
         own = cpu_per_row("influxdb", {"server": url, "database": "flow"} | LINE | BATCHED)
     with receiver() as url:
         return own, cpu_per_row("webhook", {"url": url} | BATCHED)
