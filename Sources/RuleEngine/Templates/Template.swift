@@ -89,11 +89,13 @@ package final class Template: Sendable {
     /// - Parameters:
     ///   - extensions: whether the placeholders that EMQX does not know are ones.
     ///   - missing: what a placeholder without a value becomes.
+    ///   - wideNames: whether a path may also have hyphens and characters beyond ASCII. [EMQX emqx_placeholder]
     package static func compile(
-        _ text: String, mode: Mode = .string, extensions: Bool = false, missing: MissingPolicy = .compat
+        _ text: String, mode: Mode = .string, extensions: Bool = false, missing: MissingPolicy = .compat,
+        wideNames: Bool = false
     ) -> Template {
         if mode == .payload, text.isEmpty { return wholeRow }
-        var parser = TemplateParser(Array(text.utf8), extensions: extensions)
+        var parser = TemplateParser(Array(text.utf8), extensions: extensions, wideNames: wideNames)
         parser.parse()
         if mode == .filePath { parser.makeLiteralsDates() }
         if mode == .jsonBody { parser.markJSONValues() }

@@ -2,15 +2,17 @@
 struct TemplateParser {
     private let text: [UInt8]
     private let extensions: Bool
+    private let wideNames: Bool
     private(set) var parts: [Template.Part] = []
     private(set) var pool: [UInt8] = []
     private(set) var steps: [Template.Step] = []
     private(set) var dates: [DatePattern] = []
     private(set) var placeholders: [Template.Placeholder] = []
 
-    init(_ text: [UInt8], extensions: Bool) {
+    init(_ text: [UInt8], extensions: Bool, wideNames: Bool) {
         self.text = text
         self.extensions = extensions
+        self.wideNames = wideNames
     }
 
     func key(_ step: Int) -> [UInt8] { Array(pool[steps[step].start..<steps[step].start + steps[step].count]) }
@@ -79,7 +81,11 @@ struct TemplateParser {
         return extensions && extended(inside, span)
     }
 
-    private func isPath(_ name: ArraySlice<UInt8>) -> Bool { name.allSatisfy(Template.isPathByte) }
+    private func isPath(_ name: ArraySlice<UInt8>) -> Bool { name.allSatisfy(isPathByte) }
+
+    private func isPathByte(_ byte: UInt8) -> Bool {
+        Template.isPathByte(byte) || wideNames && (byte >= 0x80 || byte == UInt8(ascii: "-"))
+    }
 
     private mutating func path(
         _ name: ArraySlice<UInt8>, _ filter: Template.Filter, fallback: ArraySlice<UInt8>?, _ span: Range<Int>
@@ -114,7 +120,7 @@ struct TemplateParser {
 
     /// `date:pattern`, or `[filter:]path[:-default]`.
     private mutating func extended(_ inside: ArraySlice<UInt8>, _ span: Range<Int>) -> Bool {
-        guard let colon = inside.firstIndex(where: { !Template.isPathByte($0) }), inside[colon] == UInt8(ascii: ":")
+        guard let colon = inside.firstIndex(where: { !isPathByte($0) }), inside[colon] == UInt8(ascii: ":")
         else { return false }
         var rest = inside
         var filter = Template.Filter.text
