@@ -35,14 +35,12 @@ package final class MySQLConnection {
         for parameter in parameters { parameter.withUnsafeBytes { values.append(.text($0)) } }
         let statement = try prepare(sql)
         var result = MySQLResult()
-        var outcome: MySQLStatement.Outcome
         do {
-            outcome = try statement.execute(values, 0..<values.count, into: result)
+            _ = try statement.execute(values, 0..<values.count, into: result)
         } catch  where statement.failedAsStale {
             result = MySQLResult()
-            outcome = try prepare(sql).execute(values, 0..<values.count, into: result)
+            _ = try prepare(sql).execute(values, 0..<values.count, into: result)
         }
-        if outcome.warningCount > 0, !result.rows.isEmpty { try checkConversions(of: parameters) }
         return (result.columns, result.rows)
     }
 
@@ -60,18 +58,6 @@ package final class MySQLConnection {
     private func prepare(_ sql: String, anew: Bool = false) throws(MySQLError) -> MySQLStatement {
         do { return try session.prepare(sql, anew: anew) } catch {
             throw error.concernsValue ? MySQLError(.statement, error.description, code: error.code) : error
-        }
-    }
-
-    /// The server compares a text with a number as a number, so that `abc` equals 0 and `7abc` equals 7, and only warns. The rows
-    /// that it has found so are another client's.
-    private func checkConversions(of parameters: [[UInt8]]) throws(MySQLError) {
-        // The warning quotes the start of the value, and escapes what is not printable.
-        let quoted = parameters.map { [UInt8(ascii: "'")] + $0.prefix(32).prefix { (0x20..<0x7F).contains($0) } }
-        for (_, warning) in try session.warnings() where warning.code == 1292 {
-            let message = Array(warning.description.utf8)
-            guard quoted.contains(where: { message.firstRange(of: $0) != nil }) else { continue }
-            throw MySQLError(.parameter, "a text is compared with a column of numbers or times", code: warning.code)
         }
     }
 }

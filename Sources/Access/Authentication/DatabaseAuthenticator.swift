@@ -26,11 +26,12 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
     private let hash: PasswordHashSettings
     private let resources: AccessResources
     private let verified = VerifiedPasswords(capacity: 20_000)
-    private let rowAlarm = RowAlarm(isEnabled: Server.alarmsOnRows)
+    private let rowAlarm: RowAlarm
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(options.settings, failure: "The \(Server.title) authenticator's query failed.", resources)
         hash = options.hash
+        rowAlarm = RowAlarm(options.query)
         self.resources = resources
     }
 
@@ -44,7 +45,7 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
             switch result.map(\.first) {
             case .success(let row?): verify(password, row, request, done)
             case .success(nil):
-                rowAlarm.end(for: request.name)
+                rowAlarm.end(for: rowAlarm.request(request.value))
                 done(.ignore(sawCredentials: true))
             // No row has a name that its column cannot hold.
             case .failure(let error) where error.kind == .parameter: done(.ignore(sawCredentials: true))
@@ -71,7 +72,7 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
             }
             return done(.deny(.badCredentials))
         }
-        rowAlarm.end(for: request.name)
+        rowAlarm.end(for: rowAlarm.request(request.value))
         let grant = Grant(isSuperuser: row["is_superuser"].map(Server.isSuperuser) ?? false)
         let compare: WorkPool.Work = { [self] in
             if verified.matches(stored, password) { return done(.allow(grant)) }
@@ -84,11 +85,8 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
 
     private func raiseAlarm(_ cause: String, _ request: AuthenticationRequest) {
         rowAlarm.raise(
-            "the row for the client \"\(request.clientID.bounded)\" cannot be read: \(cause.escaped)", for: request.name
+            "the row for the client \"\(request.clientID.bounded)\" cannot be read: \(cause.escaped)",
+            for: rowAlarm.request(request.value)
         )
     }
-}
-
-extension AuthenticationRequest {
-    fileprivate var name: String { username ?? clientID }
 }

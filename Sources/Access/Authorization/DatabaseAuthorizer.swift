@@ -25,19 +25,12 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         }
     }
 
-    /// What tells that a row has been repaired. Another topic may be decided before that row is read.
-    private struct Request: Hashable {
-        let name: String
-        let action: AccessAction
-        let topic: [UInt8]
-    }
-
     let source = Server.source
     let poolSize: Int
     private let pool: QueryPool<Server>
     private let lines: LogThrottle
     private let allowsDollar: Bool
-    private let rowAlarm = RowAlarm(isEnabled: Server.alarmsOnRows)
+    private let rowAlarm: RowAlarm
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(
@@ -45,6 +38,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         poolSize = options.settings.poolSize
         lines = resources.lines
         allowsDollar = options.allowsDollar
+        rowAlarm = RowAlarm(options.query)
     }
 
     var problem: String? { pool.health.current ?? rowAlarm.current }
@@ -54,8 +48,10 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
     func authorize(
         _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void
     ) {
-        let request = Request(name: client.username ?? client.clientID, action: question.action, topic: question.topic)
-        pool.query(for: client.peerHost, { client.value(of: $0)?.bytes }) { [self] result in
+        let value = { (placeholder: Template.Placeholder) in client.value(of: placeholder)?.bytes }
+        // Another topic may be decided before the faulty row is read.
+        let request = rowAlarm.request(value, question: question.action.hashValue ^ question.topic.hashValue)
+        pool.query(for: client.peerHost, value) { [self] result in
             switch result {
             case .success(let rows): done(opinion(rows, client, question, request))
             case .failure(let error):
@@ -65,7 +61,9 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         }
     }
 
-    private func opinion(_ rows: [DatabaseRow], _ client: ClientAccess, _ question: AccessQuestion, _ request: Request)
+    private func opinion(
+        _ rows: [DatabaseRow], _ client: ClientAccess, _ question: AccessQuestion, _ request: RowAlarm.Request
+    )
         -> RemoteOpinion
     {
         do throws(AccessRuleError) {
@@ -101,7 +99,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         return try AccessRule(SubmittedRule(rule).stored)
     }
 
-    private func raiseAlarm(_ cause: String, _ client: ClientAccess, _ request: Request) {
+    private func raiseAlarm(_ cause: String, _ client: ClientAccess, _ request: RowAlarm.Request) {
         rowAlarm.raise(
             "a rule for the client \"\(client.clientID.bounded)\" cannot be read: \(cause.prefix(500).description.escaped)",
             for: request)

@@ -9,8 +9,6 @@ protocol Database: Sendable {
     static var source: AccessSource { get }
     /// For log lines.
     static var title: String { get }
-    /// Whether a row that cannot be read raises the entry's alarm. It is logged either way.
-    static var alarmsOnRows: Bool { get }
     /// Whether none of its rules can deny.
     static var onlyAllows: Bool { get }
     static func isSuperuser(_ value: String) -> Bool
@@ -26,7 +24,6 @@ protocol Database: Sendable {
 }
 
 extension Database {
-    static var alarmsOnRows: Bool { true }
     static var onlyAllows: Bool { false }
 
     /// [EMQX authn: to_bool]
@@ -74,6 +71,8 @@ struct DatabaseError: Error, CustomStringConvertible {
         case parameter
         /// A stored value does not fit the query.
         case data
+        /// The query fails for this client, and it is not known whether its values or its rows are the cause.
+        case request
         /// Any other refusal, such as a missing table.
         case statement
     }
@@ -87,5 +86,5 @@ struct DatabaseError: Error, CustomStringConvertible {
     }
 
     /// Whether the connection and the query work for other clients.
-    var concernsValue: Bool { kind == .parameter || kind == .data }
+    var concernsValue: Bool { kind == .parameter || kind == .data || kind == .request }
 }

@@ -40,6 +40,7 @@ final class QueryPool<Server: Database>: Sendable {
     private let lines: LogThrottle
     private let settings: QuerySettings<Server>
     private let query: Server.Query
+    private let hasPassword: Bool
     private let connections: ConnectionPool<Server>
     /// Guards `state` across waits; the mutex only makes it `Sendable`.
     private let monitor = Monitor()
@@ -52,6 +53,7 @@ final class QueryPool<Server: Database>: Sendable {
         settings.server.tls = try resources.withFiles(settings.server.tls)
         self.settings = settings
         query = try Server.Query(settings.query)
+        hasPassword = settings.query.placeholders.contains(.password)
         lines = resources.lines
         connections = resources.databases.pool(for: settings.server, lines: lines)
         health = SourceHealth(failure, lines: lines)
@@ -176,7 +178,10 @@ final class QueryPool<Server: Database>: Sendable {
         switch result {
         case .success: succeeded()
         // It says nothing about the database: the client library may have refused it.
-        case .failure(let error) where error.kind == .parameter: break
+        case .failure(let error) where error.kind == .parameter || error.kind == .request:
+            let cause = hasPassword ? "not shown, since it may quote a password" : error.description.escaped
+            lines.warning(
+                "The query for \(Server.title) fails with a client's values.", metadata: ["error": "\(cause)"])
         case .failure(let error) where error.kind == .data:
             lines.warning(
                 "A row in \(Server.title) does not match the query.",

@@ -4,8 +4,11 @@ import Synchronization
 /// The last row that could not be read, as the reason of an entry's alarm. Other clients' rows do not end it: it lasts until
 /// the same request succeeds, or for a minute. Any thread.
 final class RowAlarm: Sendable {
+    /// A hash of the values that a query looks up.
+    typealias Request = Int
+
     private struct Fault {
-        let request: Int
+        let request: Request
         let reason: String
         /// Monotonic milliseconds.
         let end: Int64
@@ -13,10 +16,11 @@ final class RowAlarm: Sendable {
 
     private static let duration: Int64 = 60_000
 
-    private let isEnabled: Bool
+    private let placeholders: [Template.Placeholder]
     private let fault = Mutex<Fault?>(nil)
 
-    init(isEnabled: Bool) { self.isEnabled = isEnabled }
+    /// A client has another port at each login.
+    init(_ query: QueryText) { placeholders = query.placeholders.filter { $0 != .peerPort } }
 
     var current: String? {
         fault.withLock { fault in
@@ -25,13 +29,20 @@ final class RowAlarm: Sendable {
         }
     }
 
-    func raise(_ reason: String, for request: some Hashable) {
-        guard isEnabled else { return }
-        let new = Fault(request: request.hashValue, reason: reason, end: MonotonicClock.milliseconds + Self.duration)
+    /// - Parameter question: whatever else decides which rows are read.
+    func request(_ value: (Template.Placeholder) -> [UInt8]?, question: Int = 0) -> Request {
+        var hasher = Hasher()
+        for placeholder in placeholders { hasher.combine(value(placeholder)) }
+        hasher.combine(question)
+        return hasher.finalize()
+    }
+
+    func raise(_ reason: String, for request: Request) {
+        let new = Fault(request: request, reason: reason, end: MonotonicClock.milliseconds + Self.duration)
         fault.withLock { $0 = new }
     }
 
-    func end(for request: some Hashable) {
-        fault.withLock { if let known = $0?.request, known == request.hashValue { $0 = nil } }
+    func end(for request: Request) {
+        fault.withLock { if $0?.request == request { $0 = nil } }
     }
 }

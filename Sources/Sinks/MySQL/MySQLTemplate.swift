@@ -1,3 +1,5 @@
+import MySQL
+
 /// A statement whose placeholders have become parameters, so that no value is ever SQL text. A string with placeholders becomes
 /// one parameter as a whole.
 struct MySQLTemplate: Sendable {
@@ -48,7 +50,7 @@ struct MySQLTemplate: Sendable {
         let span = lexeme.span
         let written = scanner.written(lexeme.placeholders[0])
         let neighbours = scanner.text[..<span.lowerBound].suffix(1) + scanner.text[span.upperBound...].prefix(1)
-        guard lexeme.kind != .other, !neighbours.contains(where: { isWordByte($0) }) else {
+        guard lexeme.kind != .other, !neighbours.contains(where: { MySQLSyntax.isWordByte($0) }) else {
             throw SQLMistake(
                 message: "\(written) is part of a name, a literal or a comment that the server runs, and only values "
                     + "can be parameters",
@@ -86,30 +88,17 @@ struct MySQLTemplate: Sendable {
         return result
     }
 
-    private static func isWordByte(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "$") || SQLScanner.isWordByte(byte) }
-
-    /// By the default `sql_mode`. With `ANSI_QUOTES`, a name in double quotes passes as a string does. [MySQL manual, "Language
-    /// Structure"]
     private static func token(_ text: [UInt8], at start: Int) -> (SQLScanner.Kind, end: Int) {
-        let rest = text[start...]
-        let closed = { (kind: SQLScanner.Kind, end: Int?) in (end == nil ? .unclosed : kind, end ?? text.count) }
-        if rest.first == UInt8(ascii: "#") || rest.starts(with: "--".utf8) && rest.dropFirst(2).first ?? 0 <= 0x20 {
-            return (.space, rest.firstIndex(of: 0x0A) ?? text.count)
-        }
-        if rest.starts(with: "/*".utf8) {
-            let isRun = rest.starts(with: "/*!".utf8) || rest.starts(with: "/*M!".utf8)
-            return closed(isRun ? .other : .space, rest.dropFirst(2).firstRange(of: "*/".utf8)?.upperBound)
-        }
-        if rest.starts(with: "${$}".utf8) { return (.other, start + 4) }
-        switch text[start] {
-        case UInt8(ascii: "'"), UInt8(ascii: "\""): return closed(.string, SQLScanner.quoteEnd(rest, hasEscapes: true))
-        case UInt8(ascii: "`"): return closed(.quotedName, SQLScanner.quoteEnd(rest, hasEscapes: false))
-        case UInt8(ascii: ";"): return (.semicolon, start + 1)
-        case UInt8(ascii: "?"): return (.parameter, start + 1)
-        case ...0x20: return (.space, start + 1)
-        default:
-            let end = rest.indices.first { !isWordByte(text[$0]) || text[$0...].starts(with: "${".utf8) }
-            return (.other, max(start + 1, end ?? text.count))
+        if text[start...].starts(with: "${$}".utf8) { return (.other, start + 4) }
+        let (kind, end) = MySQLSyntax.token(text, at: start)
+        return switch kind {
+        case .space: (.space, end)
+        case .string: (.string, end)
+        case .quotedName: (.quotedName, end)
+        case .parameter: (.parameter, end)
+        case .semicolon: (.semicolon, end)
+        case .unclosed: (.unclosed, end)
+        case .word, .other: (.other, end)
         }
     }
 }

@@ -82,13 +82,21 @@ def test_a_row_that_cannot_be_read_denies_only_its_user(sluice, client, store):
     assert (login(node, "ada"), suback(slow, "t")) == (0, [0])
     node.wait_for_output(f"A user's row in {store.title} has no password_hash")
     node.wait_for_output(f"An access rule in {store.title} is malformed")
-    if store.type != "postgresql":
-        wait_for(lambda: len(alarms(node)) == 2)
-        assert "password_hash_algorithm sha256" in alarm_text(node) and "must be publish" in alarm_text(node)
+    wait_for(lambda: len(alarms(node)) == 2)
+    assert "password_hash_algorithm sha256" in alarm_text(node) and "must be publish" in alarm_text(node)
     store.repair_user(users, "bob")
     store.repair_rule(rules, "ada", "t")
     assert (login(node, "bob"), suback(ada, "t")) == (0, [0])
     wait_for(lambda: alarms(node) == [])
+
+
+def test_only_the_same_lookup_ends_the_alarm_about_a_row(sluice, store):
+    _, entry = store.users([*USERS, ("bob", "no digest", "pepper", False)])
+    key = "cmd" if "cmd" in entry else "query"
+    entry[key] = entry[key].replace("${username}", "${clientid}")
+    node = serve(sluice, config={"authentication": [entry]}, env=store.server.environment)
+    assert [login(node, "fleet", client_id=name) for name in ("bob", "ada", "eve")] == [BAD_PASSWORD, 0, BAD_PASSWORD]
+    assert node.api.get(f"authentication/password_based:{store.type}/status")["status"] != "connected"
 
 
 def test_an_outage_denies_with_an_alarm_that_ends_by_itself(sluice, client, store):
@@ -112,15 +120,17 @@ def test_an_outage_denies_with_an_alarm_that_ends_by_itself(sluice, client, stor
 
 
 def test_a_hanging_database_times_out_and_delays_no_connected_client(sluice, client, store):
-    users, entry = store.users(pool_size=2, query_timeout="1s")
+    users, entry = store.users(pool_size=2, query_timeout="2s")
     node = store.start(sluice, entry)
     ada = client(node, username="ada", password="pw")
     ada.subscribe("t")
     with store.hanging(users), ThreadPoolExecutor(20) as pool:
-        logins = pool.map(lambda _: login(node, "ada"), range(20))
+        logins = [pool.submit(login, node, "ada") for _ in range(20)]
+        wait_for(lambda: node.ask("broker metrics")["packets.connect.received"] == 21)
         ada.publish("t", "meanwhile", qos=1)
         assert ada.message().payload == b"meanwhile"
-        assert set(logins) == {UNAVAILABLE}
+        assert not any(attempt.done() for attempt in logins)
+        assert {attempt.result() for attempt in logins} == {UNAVAILABLE}
         wait_for(lambda: "time" in alarm_text(node))
     wait_for(lambda: alarms(node) == [])
     assert login(node, "ada") == 0

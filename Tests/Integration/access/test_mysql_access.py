@@ -14,6 +14,7 @@ from support.access_databases import (
     MySQLStore,
     alarm_text,
     login,
+    new_name,
     running,
 )
 from support.api import serve
@@ -85,7 +86,11 @@ def test_other_comparisons_follow_the_collation_with_a_warning(node, store):
     node.use(f"SELECT password FROM {table} WHERE name = ${{username}}", exact_names=False)
     assert accepted(node, "alice", "Alice") == ["alice", "Alice"]
     assert "may grant more than intended" not in node.output
-    node.use(f"SELECT password FROM {table} WHERE name IN (${{username}})")
+    for condition in ("BINARY name = ${username}", "name = BINARY ${username}"):
+        node.use(f"SELECT password FROM {table} WHERE {condition}")
+        assert accepted(node, "alice", "Alice") == ["alice"]
+    assert "may grant more than intended" not in node.output
+    node.use(f"SELECT password FROM {table} WHERE name = ${{username}} OR name IN (${{username}})")
     assert accepted(node, "alice", "Alice") == ["alice", "Alice"]
     node.wait_for_output(r"compare it as column = \$\{username\}.*may grant more than intended")
 
@@ -105,11 +110,89 @@ def test_exact_names_never_lift_a_restriction(node, sluice, client, store):
     assert suback(alice, "a/secret", "a/1", "b", "c") == [NOT_AUTHORIZED, 0, NOT_AUTHORIZED, 0]
 
 
+def test_another_users_rule_does_not_pass_for_an_equal_one_after_a_denial(sluice, client, store):
+    rows = [(1, "admin", "allow", "#"), (2, "$all", "deny", "secret/#"), (3, "$all", "allow", "#")]
+    rules = store.table("n int PRIMARY KEY, name varchar(50), permission text, topic text", rows)
+    select = f"SELECT permission, 'all' AS action, topic FROM {rules} WHERE name = "
+    for query in (
+        f"{select} ${{username}} OR name = '$all' ORDER BY n",
+        f"{select} ${{username}} UNION {select} '$all'",
+    ):
+        node = store.start(sluice, source=store.source(query=query))
+        codes = [suback(client(node, version=5, username=name), "secret/x", "t") for name in ("admin", "Admin")]
+        assert codes == [[0, 0], [NOT_AUTHORIZED, 0]], query
+
+
+def test_a_name_may_be_compared_with_a_text_or_a_number(node, store):
+    table = store.table("name varchar(50), phone bigint, password text", [("bob", 7, "pw"), ("alice", 8, "pw")])
+    query = f"SELECT password FROM {table} WHERE name = ${{username}} OR phone = ${{username}} LIMIT 1"
+    node.use(query)
+    assert accepted(node, "alice", "Alice", "8", "8x") == ["alice", "8"]
+    node.use(query, exact_names=False)
+    assert accepted(node, "alice", "8", "eve") == ["alice", "8"]
+
+
+def test_a_limit_does_not_hide_the_row_with_the_exact_name(node, store):
+    table = store.table("name varchar(50), password text", [("alice", "other"), ("Alice", "pw")])
+    query = f"SELECT password FROM {table} WHERE name = ${{username}} LIMIT 1"
+    node.use(query + ";")
+    assert accepted(node, "alice", "Alice", "ALICE") == ["Alice"]
+    assert (login(node, "alice", "other"), login(node, "Alice", "other")) == (0, BAD_PASSWORD)
+    node.use(f"SELECT * FROM ({query}) AS first")
+    assert login(node, "Alice") == UNAVAILABLE and node.is_healthy()
+    node.wait_for_output("finds another row for username")
+
+
+def test_a_procedure_raises_no_alarm_and_a_value_that_it_cannot_take_is_unknown(node, store):
+    name = new_name("p")
+    store.server.sql(f"""
+        CREATE PROCEDURE {name}_text(n varchar(50) CHARACTER SET latin1) SELECT 'pw' AS password FROM DUAL WHERE n = 'ada';
+        CREATE PROCEDURE {name}_number(n int) SELECT 'pw' AS password FROM DUAL WHERE n = 7""")
+    for kind, known, others in [
+        ("text", "ada", ["😀", "a张三李四b"]),
+        ("number", "7", ["x", "it's", "张😀a", "x" * 300]),
+    ]:
+        # With one thread, the check at the start precedes the logins.
+        node.use(f"CALL {name}_{kind}(${{username}})", pool_size=1)
+        assert accepted(node, *others, known) == [known]
+    node.wait_for_output("fails with a client's values")
+    assert "query failed" not in node.output
+
+
+def test_a_clash_of_two_columns_is_a_failure_of_the_query(node, store):
+    users, devices = (
+        store.table("name varchar(50) COLLATE utf8mb4_general_ci, password text", [("ada", "pw")]) for _ in range(2)
+    )
+    node.use(
+        f"SELECT u.password FROM {users} u JOIN {devices} d USING (name) WHERE u.name = ${{username}}", pool_size=1
+    )
+    for name in ("ada", "张三"):
+        assert login(node, "ada") == 0
+        store.server.sql(f"ALTER TABLE {devices} MODIFY name varchar(50) COLLATE utf8mb4_unicode_ci")
+        assert login(node, name) == UNAVAILABLE and not node.is_healthy()
+        store.server.sql(f"ALTER TABLE {devices} MODIFY name varchar(50) COLLATE utf8mb4_general_ci")
+
+
+def test_a_function_that_refuses_a_part_of_a_value_denies_without_an_alarm(node, store):
+    if not isinstance(store.server, MySQL):
+        store.server.sql("""DELIMITER //
+            CREATE FUNCTION UUID_TO_BIN(id text) RETURNS int DETERMINISTIC BEGIN
+                SET @message = CONCAT("Incorrect string value: '", id, "' for function uuid_to_bin");
+                SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1411, MESSAGE_TEXT = @message;
+                RETURN 0;
+            END//""")
+    node.use("SELECT 'pw' AS password, UUID_TO_BIN(REPLACE(${password}, 'dev-', ''))")
+    assert [login(node, "ada", "dev-canary"), login(node, "ada", "canary")] == [UNAVAILABLE, BAD_PASSWORD]
+    node.wait_for_output("fails with a client's values")
+    assert node.is_healthy() and "canary" not in node.output
+
+
 def test_quotes_and_comments_are_read_as_mysql_reads_them(node, store):
     table = store.table("`user's name` varchar(50), password text", [("alice", "pw")])
     for condition in [
         "`user's name` = '${username}'",
-        '`user\'s name`="${username}";',
+        '`user\'s name`="${username}"; -- end',
+        f"1&&mqtt.`{table}`.`user's name`=${{username}}||0",
         "'it\\'s ?' = \"it's ?\" AND 'a''b\\\\' <> '' AND `user's name` = ${username}",
         "/* it's ${clientid}? */ `user's name` # it's\n = -- ${clientid}'s\n ${username} AND 2--1",
     ]:
@@ -119,7 +202,12 @@ def test_quotes_and_comments_are_read_as_mysql_reads_them(node, store):
         ("name LIKE '%${username}%'", "is inside a string; join the parts, as in CONCAT"),
         ('name = "a\\"${username}"', "is inside a string"),
         ("name = ?", "? has no value"),
-        ("name = 'a", "a quote is not closed"),
+        ("name = 'a", "a quote or a comment is not closed"),
+        ("name = ${username} /* a", "a quote or a comment is not closed"),
+        ("name = ${username}; SELECT 1", "several statements"),
+        ("name_${username} = 1", "is part of a name"),
+        ("`${username}` = 1", "is part of a name"),
+        ("1 /*! AND name = ${username} */", "a comment that the server runs"),
         ("name = ${topic}", "is not a valid placeholder"),
     ]:
         reply = node.api.request("PUT", PATH, node.entry(f"SELECT password FROM t WHERE {condition}"))
@@ -163,10 +251,15 @@ def test_a_faulty_query_or_row_denies_with_its_cause(node, store):
         node.use(query)
         wait_for(lambda text=text: text in alarm_text(node))
         assert login(node, "ada") == UNAVAILABLE
-    table = store.table("name text, level bigint unsigned", [("ada", 1), ("bob", 0)])
+    table = store.table(
+        "name text, level bigint unsigned", [("ada", 1), ("bob", 0), ("张三", 0), ("eve", 1), ("eve", 2)]
+    )
     node.use(f"SELECT 'pw' AS password, level - 1 AS is_superuser FROM {table} WHERE name = ${{username}}")
-    assert [login(node, "bob"), login(node, "ada")] == [UNAVAILABLE, 0]
+    assert [login(node, name) for name in ("bob", "张三", "ada")] == [UNAVAILABLE, UNAVAILABLE, 0]
     wait_for(lambda: "out of range" in alarm_text(node))
+    node.use(f"SELECT 'pw' AS password, (SELECT level FROM {table} WHERE name = ${{username}}) AS is_superuser")
+    assert [login(node, name) for name in ("eve", "ada")] == [UNAVAILABLE, 0]
+    wait_for(lambda: "cannot be read: Subquery returns more than 1 row" in alarm_text(node))
 
 
 def test_a_limit_of_one_connection_serves_all_logins_and_rules(sluice, client, store):

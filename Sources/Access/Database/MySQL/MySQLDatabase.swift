@@ -47,31 +47,54 @@ struct MySQLLookup: DatabaseQuery {
         template.placeholders.map { value($0) ?? [] }
     }
 
-    private var exact: MySQLTemplate.Statement? { text.comparesExactly ? template.exact : nil }
-
     func validate(on connection: MySQLConnection, deadline: Int64) throws(DatabaseError) {
-        for statement in [template.written, exact].compactMap({ $0 }) {
+        for statement in [template.runs.written, template.runs.exact].compactMap({ $0 }) {
             let columns: [String]
             do { columns = try connection.columns(of: statement.sql, deadline: deadline) } catch {
                 throw DatabaseError(error)
             }
-            try check(columns)
+            if !template.isCall { try check(columns) }
         }
     }
 
     func rows(_ parameters: [[UInt8]], on connection: MySQLConnection, deadline: Int64, lines: LogThrottle)
         throws(DatabaseError) -> [DatabaseRow]
     {
-        let found = try rows(of: template.written, parameters, on: connection, deadline: deadline)
-        guard let exact, found.contains(where: grants) else { return found }
-        let confirmed = Set(try rows(of: exact, parameters, on: connection, deadline: deadline))
-        let kept = found.filter { !grants($0) || confirmed.contains($0) }
-        if kept.count < found.count {
-            lines.warning(
-                "A row in MySQL is ignored, since only its collation matches a client's name; see exact_names.",
-                metadata: ["names": "\(names(in: parameters))"])
+        for runs in [template.runs, template.widerRuns].compactMap({ $0 }) {
+            let found = try rows(of: runs.written, parameters, on: connection, deadline: deadline)
+            guard let statement = runs.exact, found.contains(where: grants) else { return found }
+            let exact = try rows(of: statement, parameters, on: connection, deadline: deadline)
+            let (kept, hasIgnored) = confirm(found, by: exact)
+            // The user exists, but each run's limit has left another row.
+            if text.purpose == .login, kept.isEmpty, !exact.isEmpty { continue }
+            if hasIgnored {
+                lines.warning(
+                    "A row in MySQL is ignored, since only its collation matches a client's name; see exact_names.",
+                    metadata: ["names": "\(names(in: parameters))"])
+            }
+            return kept
         }
-        return kept
+        throw DatabaseError(
+            .request, "the query finds another row for \(names(in: parameters)) byte for byte; see exact_names")
+    }
+
+    /// A row that grants is kept if the exact run has it, and then follows the denials that precede it there: another client's
+    /// rule may equal one of this client's that comes later.
+    private func confirm(_ found: [DatabaseRow], by exact: [DatabaseRow]) -> (kept: [DatabaseRow], hasIgnored: Bool) {
+        guard found != exact else { return (found, false) }
+        let places = Dictionary(zip(exact, exact.indices), uniquingKeysWith: min)
+        var kept: [DatabaseRow] = []
+        var rest = exact[...]
+        for row in found {
+            if grants(row) {
+                guard let place = places[row] else { continue }
+                let earlier = rest.prefix(max(0, place - rest.startIndex))
+                kept += earlier.filter { !grants($0) }
+                rest = rest[earlier.endIndex...]
+            }
+            kept.append(row)
+        }
+        return (kept, found.contains { grants($0) && places[$0] == nil })
     }
 
     private func grants(_ row: DatabaseRow) -> Bool { text.purpose == .login || row["permission"] == "allow" }
@@ -100,25 +123,5 @@ struct MySQLLookup: DatabaseQuery {
             return
         }
         throw DatabaseError(.statement, "the query's result has no column \(missing.joined(separator: " or "))")
-    }
-}
-
-extension DatabaseError {
-    /// A client's value and a stored one get the same error number, as in `UUID_TO_BIN`, but the message quotes the value.
-    fileprivate init(_ error: MySQLError, parameters: [[UInt8]] = []) {
-        func isQuoted(_ value: [UInt8]) -> Bool {
-            let start = value.prefix(32).prefix { (0x20..<0x7F).contains($0) }
-            let quote = "'".bytes
-            return error.description.bytes.contains(quote + start + (start.count == value.count ? quote : []))
-        }
-        let kind: Kind =
-            switch error.kind {
-            case .connection: error.isConnectionLimit ? .connectionLimit : .connection
-            case .timeout: .timeout
-            case .parameter: .parameter
-            case .data: parameters.contains(where: isQuoted) ? .parameter : .data
-            case .statement: .statement
-            }
-        self.init(kind, error.description)
     }
 }

@@ -13,12 +13,33 @@ struct MySQLTemplate: Sendable {
         }
     }
 
+    struct Runs: Sendable {
+        let written: Statement
+        /// The same with each comparison of a column and a name made byte for byte; nil if none is to be run.
+        let exact: Statement?
+    }
+
     /// `column = ${name}` or its reverse, as a whole condition.
     private struct Comparison {
         let tokens: ClosedRange<Int>
         let column: [UInt8]
         /// The placeholder's token.
         let value: Int
+    }
+
+    /// The tokens without the spaces, in lower case.
+    private struct Words {
+        /// Their indices among all tokens.
+        let places: [Int]
+        private let texts: [String]
+
+        init(_ tokens: [MySQLToken]) {
+            places = tokens.indices.filter { if case .space = tokens[$0] { false } else { true } }
+            texts = places.map { String(decoding: tokens[$0].text, as: UTF8.self).lowercased() }
+        }
+
+        /// Empty beyond the ends.
+        subscript(place: Int) -> String { texts.indices.contains(place) ? texts[place] : "" }
     }
 
     /// What may stand before and after a condition. Anything else may bind more tightly than `=`.
@@ -29,23 +50,44 @@ struct MySQLTemplate: Sendable {
         "cross",
     ])
 
+    private static let widerLimit = 1000
+
     let placeholders: [Template.Placeholder]
-    let written: Statement
-    /// The same with each comparison of a column and a name made byte for byte; nil if it has none.
-    let exact: Statement?
-    /// The names that are in no such comparison.
+    let runs: Runs
+    /// For a query that ends with `LIMIT 1`, the same with a limit that leaves room for all spellings of a name.
+    let widerRuns: Runs?
+    /// The names that are somewhere compared by a column's collation, or may be.
     let looseNames: [Template.Placeholder]
+    /// The server knows a procedure's columns only when it runs.
+    let isCall: Bool
 
     init(_ query: QueryText) throws(AccessFailure) {
-        var tokenizer = try MySQLTokenizer(query)
-        var tokens: [MySQLToken] = []
-        while let token = try tokenizer.next() { tokens.append(token) }
-        let comparisons = Self.comparisons(in: tokens)
-        let compared = comparisons.map { tokens[$0.value] }
+        let tokens = try MySQLToken.all(in: query)
+        let words = Words(tokens)
+        let comparisons = query.comparesExactly ? Self.comparisons(in: tokens, words) : []
+        func runs(of tokens: [MySQLToken]) -> Runs {
+            Runs(
+                written: Self.statement(tokens, replacing: []),
+                exact: comparisons.isEmpty ? nil : Self.statement(tokens, replacing: comparisons))
+        }
         placeholders = tokens.compactMap { if case .value(let placeholder) = $0 { placeholder } else { nil } }
-        written = Self.statement(tokens, replacing: [])
-        exact = comparisons.isEmpty ? nil : Self.statement(tokens, replacing: comparisons)
-        looseNames = placeholders.filter { Self.isName($0) && $0 != .password && !compared.contains(.value($0)) }
+        self.runs = runs(of: tokens)
+        widerRuns = Self.widened(tokens, words).map(runs)
+        looseNames = words.places.enumerated().compactMap { place, index in
+            guard case .value(let name) = tokens[index], Self.isName(name), name != .password else { return nil }
+            let isBinary = words[place - 1] == "binary" || words[place - 1] == "=" && words[place - 3] == "binary"
+            return isBinary || comparisons.contains { $0.value == index } ? nil : name
+        }
+        isCall = words[0] == "call"
+    }
+
+    private static func widened(_ tokens: [MySQLToken], _ words: Words) -> [MySQLToken]? {
+        guard let last = words.places.indices.last(where: { words[$0] != ";" }), words[last - 1] == "limit",
+            words[last] == "1"
+        else { return nil }
+        var tokens = tokens
+        tokens[words.places[last]] = .word("\(widerLimit)".bytes)
+        return tokens
     }
 
     /// Whether a client has a say in it.
@@ -53,18 +95,13 @@ struct MySQLTemplate: Sendable {
         ![.peerHost, .peerPort, .listener, .protocolName].contains(placeholder)
     }
 
-    private static func comparisons(in tokens: [MySQLToken]) -> [Comparison] {
-        let places = tokens.indices.filter { if case .space = tokens[$0] { false } else { true } }
-        func text(_ place: Int) -> String {
-            places.indices.contains(place)
-                ? String(decoding: tokens[places[place]].text, as: UTF8.self).lowercased() : ""
-        }
-        return places.indices.dropFirst().dropLast().compactMap { place in
-            guard text(place) == "=", starts.contains(text(place - 2)), ends.contains(text(place + 2)) else {
+    private static func comparisons(in tokens: [MySQLToken], _ words: Words) -> [Comparison] {
+        words.places.indices.dropFirst().dropLast().compactMap { place in
+            guard words[place] == "=", starts.contains(words[place - 2]), ends.contains(words[place + 2]) else {
                 return nil
             }
-            let left = places[place - 1]
-            let right = places[place + 1]
+            let left = words.places[place - 1]
+            let right = words.places[place + 1]
             switch (tokens[left], tokens[right]) {
             case (.word(let column), .value(let placeholder)) where isName(placeholder):
                 return Comparison(tokens: left...right, column: column, value: right)

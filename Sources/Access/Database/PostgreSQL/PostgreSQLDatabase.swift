@@ -8,7 +8,6 @@ extension PostgreSQLServer: Database {
 
     static let source = AccessSource.postgresql
     static let title = "PostgreSQL"
-    static let alarmsOnRows = false
 
     /// Milliseconds.
     private static let minServerWait: Int64 = 250
