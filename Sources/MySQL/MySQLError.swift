@@ -51,6 +51,10 @@ package struct MySQLError: Error, CustomStringConvertible {
             self.init(.connection, message.isEmpty ? "the connection was closed" : message)
             return
         }
+        self.init(serverCode: code, state: state, message: message)
+    }
+
+    init(serverCode code: Int, state: String, message: String) {
         self.init(Self.kind(code, state), message, code: code)
         self.state = state
     }

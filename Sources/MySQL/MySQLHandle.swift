@@ -57,6 +57,19 @@ final class MySQLHandle {
             message: String(cString: mysql_error(pointer)))
     }
 
+    /// The server's error in the last packet. The library calls that packet malformed if it has one of the library's own numbers,
+    /// which SIGNAL can set. [MySQL protocol, "ERR_Packet"]
+    var errorInLastPacket: MySQLError? {
+        // The library ends each packet with a zero byte, and frees it with the connection.
+        guard pointer.pointee.net.pvio != nil, let packet = pointer.pointee.net.read_pos, packet[0] == 0xFF,
+            packet[3] == UInt8(ascii: "#")
+        else { return nil }
+        let text = String(cString: packet + 4)
+        return MySQLError(
+            serverCode: Int(packet[1]) | Int(packet[2]) << 8, state: String(text.prefix(5)),
+            message: String(text.dropFirst(5)))
+    }
+
     /// - Parameters:
     ///   - status: of the call's `_start` function.
     ///   - resume: calls its `_cont` function.

@@ -1,44 +1,83 @@
-import Buffers
 import CMariaDB
 import ConfigSchema
 import Glibc
 
-/// Connects a handle to the first address of the server's name that greets it, and logs in.
+/// Connects a handle to one address of the server, and logs in.
 ///
-/// The library gets the name, which it checks against the certificate, and goes through the addresses itself. While it waits
-/// for each TCP connection, the greeting is peeked at, and a reported timeout makes it go on to the next. So it never talks to
-/// a server without TLS, to which it would send the login in plain text unless it verifies certificates.
+/// While the library waits for the TCP connection, the greeting is peeked at. So it never talks to a server without TLS, to which
+/// it would send the login in plain text unless it verifies certificates.
 struct MySQLLogin {
+    enum Outcome {
+        case loggedIn
+        /// The address has not sent a usable greeting, and has got nothing.
+        case skipped(MySQLError)
+    }
+
     private static let systemCAs = "/etc/ssl/certs/ca-certificates.crt"
     /// Of one row of a result.
     private static let maxIncomingBytes = 64 << 20
     /// Connector/C 3.4 verifies nothing if this is set.
     private static let verificationSwitch = "MARIADB_TLS_DISABLE_PEER_VERIFICATION"
 
-    private let server: MySQLServer
-    private let handle: MySQLHandle
-    private var greeting: MySQLGreeting?
-    /// Of the addresses that were skipped.
-    private var failures: [MySQLError] = []
+    let server: MySQLServer
+    let handle: MySQLHandle
 
-    static func connect(_ handle: MySQLHandle, to server: MySQLServer) throws(MySQLError) {
-        var login = MySQLLogin(server: server, handle: handle)
-        let addressCount = try login.countAddresses()
-        try login.setOptions()
-        guard login.logIn(addressCount) else { throw login.failure }
-        guard !server.tls.isEnabled || mysql_get_ssl_cipher(handle.pointer) != nil else { throw login.lackOfTLS }
+    /// - Parameter address: numeric.
+    func run(at address: String, greetingDeadline: Int64) throws(MySQLError) -> Outcome {
+        try setOptions()
+        let name = server.address.host
+        let room = address + String(repeating: "\0", count: name.utf8.count)
+        // Without a password, the library would take one from the environment.
+        let texts = [room, server.username, server.password?.revealed ?? "", server.database].map(Self.copy)
+        defer { for text in texts { text.deallocate() } }
+        // An UPDATE counts the rows that it matches, also if they keep their values.
+        let flags = UInt(CLIENT_FOUND_ROWS) | UInt(CLIENT_MULTI_RESULTS) | UInt(CLIENT_PS_MULTI_RESULTS)
+        let pointer = handle.pointer
+        var connected: UnsafeMutablePointer<MYSQL>?
+        var status = mysql_real_connect_start(
+            &connected, pointer, texts[0], texts[1], texts[2], texts[3], UInt32(server.address.port), nil, flags)
+        guard status != 0 else { return .skipped(handle.error) }
+        let greeting: MySQLGreeting
+        do { greeting = try awaitGreeting(until: greetingDeadline) } catch {
+            while status != 0 { status = mysql_real_connect_cont(&connected, pointer, MYSQL_WAIT_TIMEOUT) }
+            return .skipped(error)
+        }
+        // The library has one text for the address and for the certificate's name, and copies it only after the greeting.
+        strcpy(texts[0], name)
+        handle.timingHandshake {
+            handle.complete(status) { mysql_real_connect_cont(&connected, pointer, $0) }
+        }
+        guard connected != nil else { throw failure(after: greeting) }
+        if server.tls.isEnabled { try finishTLS() }
+        return .loggedIn
+    }
+
+    private static func copy(_ text: String) -> UnsafeMutablePointer<CChar> {
+        let bytes = Array(text.utf8CString)
+        let copy = UnsafeMutablePointer<CChar>.allocate(capacity: bytes.count)
+        copy.initialize(from: bytes, count: bytes.count)
+        return copy
+    }
+
+    private func finishTLS() throws(MySQLError) {
+        guard mysql_get_ssl_cipher(handle.pointer) != nil else { throw lackOfTLS }
+        guard !server.tls.verifies || handle.pointer.pointee.host.map({ String(cString: $0) }) == server.address.host
+        else {
+            throw MySQLError(.connection, "libmariadb has not checked the certificate for \(server.address.host)")
+        }
+        // The library has made the socket blocking, so OpenSSL would wait beyond any deadline. It does not set the mode again.
+        let flags = fcntl(handle.descriptor, F_GETFL)
+        guard flags >= 0, fcntl(handle.descriptor, F_SETFL, flags | O_NONBLOCK) == 0 else {
+            throw MySQLError(.connection, "cannot make the socket non-blocking: \(String(cString: strerror(errno)))")
+        }
     }
 
     private var lackOfTLS: MySQLError {
         MySQLError(.connection, "the server at \(server.address) does not offer TLS, which ssl.enable requires")
     }
 
-    private var failure: MySQLError {
+    private func failure(after greeting: MySQLGreeting) -> MySQLError {
         let error = handle.error
-        guard let greeting else {
-            return failures.first { $0.code != nil } ?? failures.first { $0.kind != .timeout } ?? failures.first
-                ?? error
-        }
         guard error.kind != .timeout else { return error }
         // Without the plugin that the greeting names, the library sends no password, and the server denies access.
         let library = MySQLLibrary.shared
@@ -49,25 +88,12 @@ struct MySQLLogin {
         return MySQLError(.connection, error.description + (advice ?? ""), code: error.code)
     }
 
-    private func countAddresses() throws(MySQLError) -> Int {
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var list: UnsafeMutablePointer<addrinfo>?
-        let status = getaddrinfo(server.address.host, nil, &hints, &list)
-        guard status == 0, let list else {
-            let reason = String(cString: gai_strerror(status))
-            throw MySQLError(.connection, "cannot resolve \(server.address.host): \(reason)")
-        }
-        defer { freeaddrinfo(list) }
-        return sequence(first: list, next: { $0.pointee.ai_next }).count { _ in true }
-    }
-
     /// The library reads option files only on request.
     private func setOptions() throws(MySQLError) {
         try set(MYSQL_OPT_PROTOCOL, number: UInt32(MYSQL_PROTOCOL_TCP.rawValue))
         try set(MYSQL_OPT_LOCAL_INFILE, number: UInt32(0))
         try set(MYSQL_OPT_MAX_ALLOWED_PACKET, number: Self.maxIncomingBytes)
-        // It would repeat a failing look-up of the name for 30 seconds.
+        // With TLS, each read of the login blocks for up to so many seconds before the deadline is checked.
         try set(MYSQL_OPT_CONNECT_TIMEOUT, number: UInt32(1))
         try set(MYSQL_SET_CHARSET_NAME, "utf8mb4")
         try set(MYSQL_PLUGIN_DIR, MySQLLibrary.shared.pluginFolder)
@@ -102,37 +128,7 @@ struct MySQLLogin {
         guard status == 0 else { throw MySQLError(.connection, "libmariadb has refused its option \(option.rawValue)") }
     }
 
-    /// - Returns: whether it has succeeded.
-    private mutating func logIn(_ addressCount: Int) -> Bool {
-        // Without a password, the library would take one from the environment.
-        let texts = [server.address.host, server.username, server.password?.revealed ?? "", server.database]
-        let copies = texts.map { strdup($0) }
-        defer { for copy in copies { free(copy) } }
-        guard !copies.contains(nil) else { return false }
-        // An UPDATE counts the rows that it matches, also if they keep their values.
-        let flags = UInt(CLIENT_FOUND_ROWS) | UInt(CLIENT_MULTI_RESULTS) | UInt(CLIENT_PS_MULTI_RESULTS)
-        let pointer = handle.pointer
-        var connected: UnsafeMutablePointer<MYSQL>?
-        var status = mysql_real_connect_start(
-            &connected, pointer, copies[0], copies[1], copies[2], copies[3], UInt32(server.address.port), nil, flags)
-        while status & MYSQL_WAIT_WRITE != 0, greeting == nil {
-            do {
-                greeting = try awaitGreeting(addressesLeft: addressCount - failures.count)
-            } catch {
-                failures.append(error)
-                status = mysql_real_connect_cont(&connected, pointer, MYSQL_WAIT_TIMEOUT)
-            }
-        }
-        handle.timingHandshake { [handle] in
-            handle.complete(status) { mysql_real_connect_cont(&connected, pointer, $0) }
-        }
-        return connected != nil
-    }
-
-    /// The addresses that are left get equal shares of the time that is left.
-    private func awaitGreeting(addressesLeft: Int) throws(MySQLError) -> MySQLGreeting {
-        let now = MonotonicClock.milliseconds
-        let end = now + (handle.deadline - now) / Int64(max(1, addressesLeft))
+    private func awaitGreeting(until end: Int64) throws(MySQLError) -> MySQLGreeting {
         var bytes = [UInt8](repeating: 0, count: MySQLGreeting.maxBytes)
         while handle.wait(for: POLLIN, until: end) {
             let count = recv(handle.descriptor, &bytes, bytes.count, Int32(MSG_PEEK | MSG_DONTWAIT))

@@ -2,7 +2,7 @@ import CMariaDB
 import Glibc
 
 /// A connection that is logged in, with its settings and its prepared statements. Every call blocks until ``deadline`` at most,
-/// except for the look-up of the host's name. Dropping it never blocks. Confined to one thread at a time.
+/// except for the look-up of the host's name and a second of a TLS login. Dropping it never blocks. Confined to one thread at a time.
 ///
 /// After an error that the server has sent, other than of the kind `connection`, it can be used again.
 package final class MySQLSession {
@@ -28,8 +28,7 @@ package final class MySQLSession {
     package init(_ server: MySQLServer, autocommit: Bool, deadline: Int64, keepsWaiting: WaitHandler? = nil)
         throws(MySQLError)
     {
-        handle = try MySQLHandle(deadline: deadline, keepsWaiting: keepsWaiting)
-        try MySQLLogin.connect(handle, to: server)
+        handle = try MySQLDialer.connect(to: server, deadline: deadline, keepsWaiting: keepsWaiting)
         // The server's `init_connect` may have changed both.
         try run("SET NAMES utf8mb4, autocommit = \(autocommit ? 1 : 0)")
         let names = Self.variableNames.map { "'\($0)'" }.joined(separator: ", ")
@@ -48,6 +47,9 @@ package final class MySQLSession {
         var socket = pollfd(fd: handle.descriptor, events: Int16(POLLIN), revents: 0)
         return socket.fd < 0 || poll(&socket, 1, 0) > 0
     }
+
+    /// As the server's last answer says.
+    package var isInTransaction: Bool { handle.pointer.pointee.server_status & UInt32(SERVER_STATUS_IN_TRANS) != 0 }
 
     /// A limit of the session, unless the user's own is lower.
     package func limit(_ variable: String, atMost limit: Double) -> Double {

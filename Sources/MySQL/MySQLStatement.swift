@@ -10,6 +10,7 @@ package final class MySQLStatement {
 
     /// The library's error for a result whose number of columns has changed, and the server's for a lost statement.
     private static let stalenessCodes: Set<UInt32> = [2057, 1615, 1243]
+    private static let malformedPacketCode: UInt32 = 2027
 
     /// As they were when it was prepared.
     let columns: [String]
@@ -122,6 +123,7 @@ package final class MySQLStatement {
 
     private static func error(of pointer: UnsafeMutablePointer<MYSQL_STMT>, _ handle: MySQLHandle) -> MySQLError {
         guard !handle.isAborted, mysql_stmt_errno(pointer) != 0 else { return handle.error }
+        if mysql_stmt_errno(pointer) == malformedPacketCode, let raised = handle.errorInLastPacket { return raised }
         return MySQLError(
             code: Int(mysql_stmt_errno(pointer)), state: String(cString: mysql_stmt_sqlstate(pointer)),
             message: String(cString: mysql_stmt_error(pointer)))
