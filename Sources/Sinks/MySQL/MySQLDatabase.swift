@@ -12,8 +12,13 @@ final class MySQLDatabase {
         let connectTimeout: Int64
         /// After it the sink abandons a statement.
         let answerTimeout: Int64
-        /// Begins the statements and commits, so that a later connection finds them in the server's process list.
-        let marker = "/* sluice \(String(UInt64.random(in: 0...UInt64.max), radix: 36)) */ "
+    }
+
+    /// A connection as the server lists it. The id alone may be another's after a restart or a failover.
+    struct Process: Sendable, Equatable {
+        let id: String
+        /// With the client's port.
+        let host: String
     }
 
     enum Result {
@@ -35,6 +40,8 @@ final class MySQLDatabase {
     /// For a statement or its parameters, without the packet's header.
     let maxPacketBytes: Int
     private(set) var table = MySQLTable()
+    /// Nil if the server does not list it.
+    private(set) var process: Process?
     private let settings: Settings
     /// Milliseconds.
     private let tableLockWait: Int64
@@ -45,7 +52,10 @@ final class MySQLDatabase {
     /// By the number of rows.
     private var statements: [Int: String] = [:]
 
-    init(_ settings: Settings, keepsWaiting: @escaping MySQLSession.WaitHandler) throws(MySQLError) {
+    /// - Parameter earlier: the action's last connection.
+    init(_ settings: Settings, after earlier: Process?, keepsWaiting: @escaping MySQLSession.WaitHandler)
+        throws(MySQLError)
+    {
         self.settings = settings
         session = try MySQLSession(
             settings.server, autocommit: false, deadline: MonotonicClock.milliseconds + settings.connectTimeout,
@@ -65,15 +75,14 @@ final class MySQLDatabase {
                 "wait_timeout": 2 * Self.idleTimeout / 1000,
             ], others: session.variables["sql_mode"] == nil ? [] : strictness)
         try checkWritable()
-        try checkEarlierConnections()
+        process = try findProcess(after: earlier)
         session.deadline = .max
     }
 
-    /// Checks the statement and the server, unless that was done a moment ago.
+    /// Checks the statement and reads the catalog, unless that was done a moment ago.
     func refresh(atOnce: Bool) throws(MySQLError) {
         guard atOnce || MonotonicClock.milliseconds >= tableExpiry else { return }
         _ = try session.prepare(sql(rows: 1), anew: true)
-        try checkWritable()
         table = try MySQLTable(of: settings.statement.shape, session)
         if hasFailedRollback { table.canRollBack = false }
         tableExpiry = MonotonicClock.milliseconds + Self.knowledgeLifetime
@@ -93,7 +102,8 @@ final class MySQLDatabase {
         if outcome.warningCount > 0 {
             let warnings = try session.warnings()
             if let loss = warnings.first(where: { !$0.isNote && $0.error.isLossOfData }) {
-                return .refused(.warning(loss.error, isUndone: table.canRollBack))
+                // A procedure may have committed.
+                return .refused(.warning(loss.error, isUndone: table.canRollBack || session.isInTransaction))
             }
             if shape.ignores, rows.count > 1, warnings.count < outcome.warningCount { return .unclear }
         }
@@ -104,20 +114,23 @@ final class MySQLDatabase {
         return count == 0 ? .stored(isUnaffected: true) : .unclear
     }
 
-    func commit() throws(MySQLError) { try session.run(settings.marker + "COMMIT") }
+    func commit() throws(MySQLError) { try session.run("COMMIT") }
 
-    func rollBack() throws(MySQLError) {
+    /// - Returns: whether the server has undone all of the transaction.
+    @discardableResult
+    func rollBack() throws(MySQLError) -> Bool {
         try session.run("ROLLBACK")
         guard session.warningCount > 0, try session.warnings().contains(where: \.error.isIncompleteRollback) else {
-            return
+            return true
         }
         hasFailedRollback = true
         table.canRollBack = false
+        return false
     }
 
     private func sql(rows: Int) -> String {
         if let known = statements[rows] { return known }
-        let sql = settings.marker + settings.statement.sql(rows: rows)
+        let sql = settings.statement.sql(rows: rows)
         statements[rows] = sql
         return sql
     }
@@ -131,7 +144,7 @@ final class MySQLDatabase {
     }
 
     /// The server would let an administrator write to a primary that has been demoted.
-    private func checkWritable() throws(MySQLError) {
+    func checkWritable() throws(MySQLError) {
         guard !settings.statement.shape.isQuery,
             let mode = try session.runIfAllowed("SELECT @@read_only")?.first?.first,
             mode != "0", mode != "OFF"
@@ -141,13 +154,18 @@ final class MySQLDatabase {
 
     /// The server goes on with what a lost connection has asked for. Without its semi-synchronous replica a commit may wait for
     /// ever, and each repetition would store the rows again and take another of its connections.
-    private func checkEarlierConnections() throws(MySQLError) {
+    /// - Returns: this connection's process, unless the earlier one is still busy.
+    private func findProcess(after earlier: Process?) throws(MySQLError) -> Process? {
         // A process is its id, user, host, database, command, time, state and statement.
-        let processes = try session.runIfAllowed("SHOW PROCESSLIST") ?? []
-        guard let earlier = processes.first(where: { $0.count > 7 && $0[7].hasPrefix(settings.marker) }) else { return }
-        throw MySQLError(
-            .timeout,
-            "a statement or commit that was not answered in time still runs on the server, in process \(earlier[0]): "
-                + earlier[6])
+        let rows = try session.runIfAllowed("SHOW PROCESSLIST")?.filter { $0.count > 7 } ?? []
+        let id = try session.runIfAllowed("SELECT CONNECTION_ID()")?.first?.first
+        let process = { (row: [String]) in Process(id: row[0], host: row[2]) }
+        if let busy = rows.first(where: { process($0) == earlier && $0[0] != id && !$0[7].isEmpty }) {
+            throw MySQLError(
+                .timeout,
+                "a statement or commit that was not answered in time still runs on the server, in process \(busy[0]): "
+                    + busy[6])
+        }
+        return rows.first { $0[0] == id }.map(process)
     }
 }

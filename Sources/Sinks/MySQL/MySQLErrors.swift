@@ -9,12 +9,12 @@ enum MySQLErrors {
     private static let loginCodes: Set = [1044, 1045, 1049, 1129, 1130, 1251, 1698, 1820, 1862, 3118, 3159, 4151]
     /// Their messages quote only names.
     private static let namingCodes: Set = [
-        167, 1048, 1142, 1143, 1205, 1263, 1264, 1265, 1364, 1369, 1406, 1451, 1452, 3819, 4025,
+        167, 1048, 1142, 1143, 1205, 1263, 1264, 1265, 1364, 1369, 1406, 1423, 1451, 1452, 3819, 4025,
     ]
     /// An unknown column, table or function, whose name a procedure may have made of a value.
     private static let unknownNameCodes: Set = [1054, 1146, 1305]
-    /// A column without a default, a missing partition, and a counter at its limit.
-    private static let tableCodes: Set = [167, 1364, 1467, 1526, 1748]
+    /// A column without a default, also under a view, a missing partition, and a counter at its limit.
+    private static let tableCodes: Set = [167, 1364, 1423, 1467, 1526, 1748]
     private static let duplicateCodes: Set = [1062, 1586]
 
     /// An error of the connection or of the statement itself.
@@ -105,7 +105,8 @@ extension MySQLError {
     ]
     /// The warnings that IGNORE makes of errors, other than a duplicate key.
     private static let lossCodes: Set = [
-        1048, 1263, 1264, 1265, 1292, 1300, 1301, 1364, 1366, 1367, 1369, 1406, 1411, 1441, 1451, 1452, 1526, 1748,
+        1048, 1263, 1264, 1265, 1292, 1300, 1301, 1364, 1366, 1367, 1369, 1406, 1411, 1423, 1441, 1451, 1452, 1526,
+        1748,
         1918,
         1977, 3140, 3819, 3854, 4025,
     ]

@@ -48,7 +48,7 @@ struct MySQLJob: Sendable {
 enum MySQLRefusal: Sendable {
     case error(MySQLError)
     /// The server has changed or dropped a value with this warning.
-    /// - Parameter isUndone: the row was rolled back for certain.
+    /// - Parameter isUndone: the rollback undoes the row, so it can be tried again.
     case warning(MySQLError, isUndone: Bool)
     /// Another session holds what the row needs.
     case locked(MySQLError)

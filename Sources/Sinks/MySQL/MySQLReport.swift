@@ -17,6 +17,8 @@ final class MySQLReport: @unchecked Sendable {
     struct State {
         var status = ConnectionStatus(isConnected: false, progress: 0)
         var table = MySQLTable()
+        /// Of the last connection that may have sent rows.
+        var process: MySQLDatabase.Process?
         /// For each committed row of the job, from the first on: whether it has affected nothing.
         var confirmed: [Bool] = []
         var end: End?
@@ -29,7 +31,10 @@ final class MySQLReport: @unchecked Sendable {
     private var job: MySQLJob?
     private var isClosed = false
 
-    init() throws(SinkFailure) { signal = try EventSignal() }
+    init(process: MySQLDatabase.Process?) throws(SinkFailure) {
+        signal = try EventSignal()
+        state.process = process
+    }
 
     // MARK: On the sink's thread
 
@@ -60,6 +65,8 @@ final class MySQLReport: @unchecked Sendable {
     }
 
     // MARK: On the worker's thread
+
+    var process: MySQLDatabase.Process? { monitor.withLock { state.process } }
 
     /// Nil after the milliseconds, or when it is closed.
     func nextJob(within milliseconds: Int64) -> MySQLJob? {

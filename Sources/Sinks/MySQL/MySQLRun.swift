@@ -15,6 +15,7 @@ struct MySQLRun {
         try database.refresh(atOnce: job.rowCount == 0)
         let count = (0..<job.rowCount).first { bytes(of: $0..<$0 + 1) > database.maxPacketBytes } ?? job.rowCount
         if count == 0 {
+            try database.checkWritable()
             try database.rollBack()
         } else if let refusal = database.table.canRollBack ? try runTogether(count) : try runSeparately(count) {
             return refusal
@@ -37,7 +38,9 @@ struct MySQLRun {
                 plan.end(before: index)
             }
         }
-        if !unaffected.isEmpty { try finish(unaffected) }
+        guard !unaffected.isEmpty else { return refusal }
+        try database.checkWritable()
+        try finish(unaffected)
         return refusal
     }
 
@@ -45,9 +48,12 @@ struct MySQLRun {
     private func runSeparately(_ count: Int) throws(MySQLError) -> MySQLRefusal? {
         guard !job.isTrial else { throw MySQLError(.connection, "the table no longer has transactions") }
         for row in 0..<count {
+            try database.checkWritable()
             switch try execute(row..<row + 1) {
             case .stored(let isUnaffected): try finish([isUnaffected])
             case .unclear: preconditionFailure("One row's result is its own.")
+            case .refused(.warning(let warning, let isUndone)):
+                return .warning(warning, isUndone: try database.rollBack() && isUndone)
             case .refused(let refusal):
                 try database.rollBack()
                 return refusal

@@ -24,26 +24,31 @@ struct MySQLTable: Sendable {
 
     init(of shape: MySQLShape, _ session: MySQLSession) throws(MySQLError) {
         guard let table = shape.table else { return }
-        let engine = try session.runIfAllowed(
+        // Unlike SHOW COLUMNS and SHOW INDEX, it answers a user who may only insert.
+        func catalog(_ columns: String, _ view: String) -> String {
             """
-            SELECT TRANSACTIONS FROM information_schema.ENGINES WHERE ENGINE = (
-                SELECT ENGINE FROM information_schema.TABLES
-                WHERE TABLE_SCHEMA = \(table.database.map(Self.literal) ?? "DATABASE()")
-                AND TABLE_NAME = \(Self.literal(table.name)) LIMIT 1)
-            """)
+            SELECT \(columns) FROM information_schema.\(view)
+            WHERE TABLE_SCHEMA = \(table.database.map(Self.literal) ?? "DATABASE()") AND TABLE_NAME = \(Self.literal(table.name))
+            """
+        }
+        let engine = try session.runIfAllowed(
+            "SELECT TRANSACTIONS FROM information_schema.ENGINES WHERE ENGINE = (\(catalog("ENGINE", "TABLES")) LIMIT 1)"
+        )
         canRollBack = engine == [["YES"]]
         guard let origins = shape.origins,
-            let columns = try session.runIfAllowed("SHOW COLUMNS FROM \(table.written)"),
-            let parts = try session.runIfAllowed("SHOW INDEX FROM \(table.written)"),
-            columns.allSatisfy({ $0.count > 5 }), parts.allSatisfy({ $0.count > 4 })
+            // It is refused to a user with rights to single columns, from whom MariaDB hides the keys with other columns.
+            try session.runIfAllowed("SHOW CREATE TABLE \(table.written)") != nil,
+            let columns = try session.runIfAllowed(
+                catalog("COLUMN_NAME, EXTRA", "COLUMNS") + " ORDER BY ORDINAL_POSITION"),
+            let parts = try session.runIfAllowed(
+                catalog("INDEX_NAME, COLUMN_NAME", "STATISTICS") + " AND NON_UNIQUE = 0"),
+            !columns.isEmpty, (columns + parts).allSatisfy({ $0.count == 2 })
         else { return }
-        // A column is its name, type, nullability, key, default and extras.
-        let names = shape.columns ?? columns.filter { !$0[5].contains("INVISIBLE") }.map { $0[0].lowercased() }
+        let names = shape.columns ?? columns.filter { !$0[1].contains("INVISIBLE") }.map { $0[0].lowercased() }
         let given = Dictionary(zip(names, origins)) { first, _ in first }
-        let counter = columns.first { $0[5].contains("auto_increment") }?[0].lowercased()
-        // A part of an index is its table, non-uniqueness, name, position and column.
-        keys = Dictionary(grouping: parts.filter { $0[1] == "0" }) { $0[2] }.mapValues { parts in
-            let names = parts.map { $0[4].lowercased() }
+        let counter = columns.first { $0[1].contains("auto_increment") }?[0].lowercased()
+        keys = Dictionary(grouping: parts) { $0[0] }.mapValues { parts in
+            let names = parts.map { $0[1].lowercased() }
             if let counter, names.contains(counter), given[counter] != .row { return .server }
             let origins = names.map { given[$0] ?? .columnDefault }
             return origins.contains(.time) || origins.contains(.columnDefault)

@@ -11,8 +11,11 @@ struct MySQLWorker {
     private var database: MySQLDatabase?
 
     /// It ends when the report is closed.
-    static func start(_ settings: MySQLDatabase.Settings) throws(SinkFailure) -> MySQLReport {
-        let report = try MySQLReport()
+    /// - Parameter earlier: the last connection of the worker before it.
+    static func start(_ settings: MySQLDatabase.Settings, after earlier: MySQLDatabase.Process?) throws(SinkFailure)
+        -> MySQLReport
+    {
+        let report = try MySQLReport(process: earlier)
         try NamedThread("sink-mysql", orThrow: { SinkFailure("cannot start a thread: \(errorText($0))") }) {
             var worker = MySQLWorker(settings: settings, report: report)
             worker.run()
@@ -48,12 +51,13 @@ struct MySQLWorker {
     }
 
     private mutating func connect() throws(MySQLError) -> MySQLDatabase {
-        let opened = try MySQLDatabase(settings) { [report] socket in
+        let opened = try MySQLDatabase(settings, after: report.process) { [report] socket in
             let sentBytes = TCPCounters(socket)?.sentBytes ?? 0
             return report.update { $0.status.sentBytes = sentBytes }
         }
         database = opened
         report.update {
+            $0.process = opened.process
             $0.status.isConnected = true
             $0.status.progress += 1
         }

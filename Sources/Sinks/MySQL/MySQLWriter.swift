@@ -11,6 +11,8 @@ final class MySQLWriter: ServerConnection {
     private var transfer: Transfer?
     /// As the last transfer has found it.
     private var table = MySQLTable()
+    /// The connection that was closed last, whose statement the server may still run.
+    private var closedProcess: MySQLDatabase.Process?
 
     init(_ server: MySQLServer, _ statement: MySQLTemplate, _ timeouts: ServerSink.Timeouts, _ poller: SocketPoller) {
         settings = MySQLDatabase.Settings(
@@ -26,7 +28,9 @@ final class MySQLWriter: ServerConnection {
 
     func start(_ transfer: Transfer) {
         if report == nil {
-            do { report = try MySQLWorker.start(settings) } catch { return transfer.end(.noConnection("\(error)")) }
+            do { report = try MySQLWorker.start(settings, after: closedProcess) } catch {
+                return transfer.end(.noConnection("\(error)"))
+            }
         }
         guard let report else { return }
         self.transfer = transfer
@@ -36,8 +40,9 @@ final class MySQLWriter: ServerConnection {
 
     func close() {
         poller.unwatch()
-        let state = report.take()?.collect(closing: true)
-        if let transfer = transfer.take(), let state { confirm(state.confirmed, of: transfer) }
+        guard let state = report.take()?.collect(closing: true) else { return }
+        closedProcess = state.process
+        if let transfer = transfer.take() { confirm(state.confirmed, of: transfer) }
     }
 
     private func finish() {

@@ -30,6 +30,8 @@ final class SQLRenderer: RecordRenderer {
         var isPayload = false
         /// The rule's output, if the placeholder names one as a whole.
         var output: String?
+        /// The value without its default, if that is `true` or `false`.
+        var withoutBooleanDefault: Template?
     }
 
     let templates: RecordTemplates
@@ -50,10 +52,12 @@ final class SQLRenderer: RecordRenderer {
                 placeholder.span.count == source.text.utf8.count
             else { return Parameter(template: template, value: nil, isQuoted: source.isQuoted) }
             let bare = Template.compile("${\(placeholder.path.joined(separator: "."))}")
+            let hasBooleanDefault = [":-true}", ":-false}"].contains { source.text.drop { $0 != ":" } == $0 }
             return Parameter(
                 template: template, value: template.isSingleValue ? template : placeholder.hasDefault ? nil : bare,
                 isQuoted: source.isQuoted, isPayload: placeholder.path == ["payload"],
-                output: placeholder.path.count == 1 ? placeholder.path[0] : nil)
+                output: placeholder.path.count == 1 ? placeholder.path[0] : nil,
+                withoutBooleanDefault: hasBooleanDefault ? bare : nil)
         }
         self.sql = sql
         self.marking = marking
@@ -107,8 +111,11 @@ final class SQLRenderer: RecordRenderer {
             }
         }
         if marking == .allText {
-            guard let value, parameter.value === parameter.template else { return true }
-            return parameter.isQuoted || value.isText || value.isUndefined
+            guard let value, parameter.value === parameter.template, !parameter.isQuoted else { return true }
+            guard value.isText, let own = try parameter.withoutBooleanDefault?.value(row: row, context: context) else {
+                return value.isText || value.isUndefined
+            }
+            return own.isText
         }
         guard let value, value.isText, parameter.value === parameter.template, !parameter.isPayload else {
             return false

@@ -5,12 +5,14 @@ import json
 import re
 import shutil
 import socket
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from support.access_databases import UNAVAILABLE, MySQLStore, alarm_text, login
 from support.api import serve
-from support.broker import merge, run_sluice, to_yaml
+from support.broker import ROOT, merge, run_sluice, to_yaml
 from support.cluster import alarms
 from support.mqtt import unique
 from support.mysql import MariaDB, MySQL
@@ -28,18 +30,30 @@ def database(request, certificates):
     server.close()
 
 
+@pytest.fixture(scope="module")
+def hosts(tmp_path_factory):
+    """The environment in which two names have several addresses. The servers listen at the last one."""
+    library = tmp_path_factory.mktemp("hosts") / "test_hosts.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/test_hosts.c", "-ldl"], check=True)
+    return {
+        "LD_PRELOAD": str(library),
+        "TEST_HOSTS": "localhost=127.0.0.2,127.0.0.3,127.0.0.1 db.test=127.0.0.2,127.0.0.1",
+    }
+
+
 class Cases:
     """One node with a rule for each name, on the topic of that name. A case is (schema, action), where `@` stands for a
     table of its own, and `//` ends a statement of the schema."""
 
-    def __init__(self, sluice, client, database, cases):
+    def __init__(self, sluice, client, database, cases, environment=None):
         self.database, self.prefix, rules = database, unique("t").replace("-", "_"), {}
         database.sql("DELIMITER //\n" + "".join(f"{self.named(name, case[0])}//\n" for name, case in cases.items()))
         for name, (_, action) in cases.items():
             action = database.keys | ({"sql": action} if isinstance(action, str) else action)
             action = merge(FAST, action | {"sql": self.named(name, action["sql"])})
             rules[name] = {"sql": f'SELECT * FROM "{name}"', "actions": [{"mysql": action}]}
-        self.broker = sluice(rules={"r.yaml": to_yaml({"version": 1, "rules": rules})}, env=database.environment)
+        self.rules = to_yaml({"version": 1, "rules": rules})
+        self.broker = sluice(rules={"r.yaml": self.rules}, env=database.environment | (environment or {}))
         self.publisher = client(self.broker, "device")
 
     def named(self, name, text):
@@ -65,7 +79,7 @@ class Cases:
 
 @pytest.fixture
 def start(sluice, client, database):
-    return lambda **cases: Cases(sluice, client, database, cases)
+    return lambda environment=None, **cases: Cases(sluice, client, database, cases, environment)
 
 
 def sink(name):
@@ -107,6 +121,15 @@ def test_values_are_parameters_and_keep_their_types(start, client):
     assert (int(first[2]), float(first[3]), first[4] == "1", *map(json.loads, first[5:7])) == tuple(sent.values())
     assert first[:2] + first[7:] == [name, payloads[0].hex().upper(), "NULL", text + "true", "1"]
     assert rows[1:] == [[name, payload.hex().upper(), *["NULL"] * 6, text, "1"] for payload in payloads[1:]]
+
+
+def test_a_default_of_true_or_false_is_a_boolean(start):
+    values = "${payload.b:-false}, ${payload.t:-true}, '${payload.b:-false}'"
+    table = "CREATE TABLE @ (arrival serial, b boolean, t text, q text)"
+    cases = start(a=(table, f"INSERT INTO @ (b, t, q) VALUES ({values})"))
+    cases.send("a", ['{"b": true, "t": "true"}', "{}", '{"b": null, "t": "five"}'], success=3)
+    rows = cases.sql("a", "SELECT concat_ws(',', b, t, q) FROM @ ORDER BY arrival").split()
+    assert rows == ["1,true,true", "0,1,false", "0,five,false"]
 
 
 def test_a_batch_takes_few_statements_within_the_servers_limits(start, database):
@@ -214,6 +237,15 @@ def test_rows_do_not_share_a_time_that_is_part_of_a_key(start):
         assert cases.sql(name, "SELECT count(*) FROM @") == "50"
 
 
+def test_rows_do_not_share_a_time_in_a_key_that_the_user_cannot_see(start, database):
+    user = unique("narrow")
+    table = f"""CREATE TABLE @ (n int, t datetime(6) DEFAULT CURRENT_TIMESTAMP(6) PRIMARY KEY)//
+        CREATE USER '{user}' IDENTIFIED BY '{PASSWORD}'// GRANT SELECT (n), INSERT (n), UPDATE (n) ON @ TO '{user}'"""
+    cases = start(a=(table, {"sql": INSERT + " ON DUPLICATE KEY UPDATE n = -1", "username": user}))
+    cases.send("a", range(50), success=50)
+    assert cases.sql("a", "SELECT count(*) FROM @") == "50"
+
+
 def test_faults_of_the_table_and_the_server_keep_the_rows(start, database):
     cases = start(a=(NUMBERS, INSERT))
     cases.send("a", [0], success=1)
@@ -230,14 +262,52 @@ def test_faults_of_the_table_and_the_server_keep_the_rows(start, database):
         cases.sql("a", repair)
         count += 20
         cases.expect("a", success=count, failed=0)
-    # The user is an administrator, whom the server would let write.
-    with setting(database, "read_only", "ON"):
-        end_connections(database)
-        cases.send("a", [count])
-        wait_for_alarm(cases.broker, sink("a"), "read-only")
-        assert len(cases.numbers("a")) == count
-    cases.expect("a", success=count + 1, failed=0)
-    assert cases.numbers("a") == list(range(count + 1))
+    assert cases.numbers("a") == list(range(count))
+
+
+def test_a_server_that_turns_read_only_gets_no_further_row(start, database):
+    """The user is an administrator, whom the server would let write."""
+    kinds = {"innodb": (NUMBERS, INSERT), "myisam": (NUMBERS + " ENGINE = MyISAM", INSERT)}
+    cases = start(**kinds)
+    for name in kinds:
+        cases.send(name, [1], success=1)
+        with setting(database, "read_only", "ON"):
+            cases.send(name, [2, 3])
+            wait_for_alarm(cases.broker, sink(name), "read-only")
+            assert cases.numbers(name) == [1]
+        cases.expect(name, success=3, failed=0)
+        assert cases.numbers(name) == [1, 2, 3]
+
+
+def test_a_fault_of_the_table_that_is_only_a_warning_keeps_the_rows_that_can_be_undone(start, database):
+    table = "CREATE TABLE @_base (arrival serial, n int, site int NOT NULL)"
+    procedure = table + "// CREATE PROCEDURE @(v int) BEGIN INSERT IGNORE INTO @_base (n) VALUES (v); {} END"
+    view, ignoring = "// CREATE VIEW @ AS SELECT * FROM @_base", INSERT.replace("INTO", "IGNORE")
+    undone = {"call": (procedure.format(""), "CALL @(${payload})"), "view": (table + view, ignoring)}
+    stored = {"myisam": (table + " ENGINE = MyISAM" + view, ignoring)}
+    if not isinstance(database, MySQL):  # It reports only the warnings of a procedure's last statement.
+        stored["committing"] = (procedure.format("COMMIT;"), "CALL @(${payload})")
+    cases = start(**undone, **stored)
+    for name in undone:
+        cases.send(name, range(20))
+        wait_for_alarm(cases.broker, sink(name), "default value")
+        cases.sql(name, "ALTER TABLE @_base MODIFY site int")
+        cases.expect(name, success=20, failed=0)
+        assert cases.sql(name, "SELECT count(DISTINCT n), count(site) FROM @_base") == "20\t0"
+    for name in stored:
+        cases.send(name, [1, 2], failed=2)
+        assert cases.sql(name, "SELECT n FROM @_base ORDER BY arrival").split() == ["1", "2"]
+    assert all("may be stored" in group["error"] for group in cases.broker.ask("dlq list"))
+
+
+def test_a_trigger_may_refuse_a_row_with_a_number_of_the_client_library(start):
+    trigger = """CREATE TRIGGER @ BEFORE INSERT ON @ FOR EACH ROW BEGIN DECLARE v int DEFAULT NEW.n;
+        IF v > 2000 THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = v, MESSAGE_TEXT = 'too hot'; END IF; END"""
+    cases = start(a=(f"{NUMBERS}// {trigger}", INSERT))
+    cases.send("a", [1, 5001, 2, 2013, 3], success=3, failed=2)
+    assert cases.numbers("a") == [1, 2, 3]
+    assert ["too hot" in letter["response"] for letter in letters(cases.broker, 2)] == [True, True]
+    assert "error 5001" in str(cases.broker.ask("dlq list"))
 
 
 def end_connections(database):
@@ -249,10 +319,10 @@ def end_connections(database):
 
 
 def test_a_connection_that_the_server_has_closed_costs_no_retry(start, database):
-    with setting(database, "wait_timeout", 1):
-        cases = start(a=(NUMBERS, INSERT))
-        cases.send("a", [1], success=1)
-        wait_for(lambda: "Sleep" not in database.sql("SHOW PROCESSLIST"))
+    cases = start(a=(NUMBERS, INSERT))
+    cases.send("a", [1], success=1)
+    end_connections(database)
+    wait_for(lambda: not re.search("Sleep|Killed", database.sql("SHOW PROCESSLIST")))
     cases.send("a", [2], success=2, retried=0)
 
 
@@ -282,14 +352,62 @@ def test_a_deadlock_is_retried(start):
 def test_no_row_is_sent_again_while_its_commit_waits_for_a_replica(sluice, client, closing):
     database = closing(MariaDB(None, "--log-bin=log", "--rpl-semi-sync-master-timeout=600000")).start()
     sql = INSERT + " ON DUPLICATE KEY UPDATE n = n"
-    cases = Cases(sluice, client, database, {"a": (NUMBERS, {"sql": sql, "timeout": {"total": "1s"}})})
+    procedure = f"CREATE PROCEDURE @(v int) BEGIN {sql.replace('${payload}', 'v')}; COMMIT; END"
+    short = {"timeout": {"total": "1s"}}
+    kinds = {
+        "insert": (NUMBERS, short | {"sql": sql}),
+        "call": (f"{NUMBERS}// {procedure}", short | {"sql": "CALL @(${payload})"}),
+    }
+    cases = Cases(sluice, client, database, kinds)
     with setting(database, "rpl_semi_sync_master_enabled", "ON"):
-        cases.send("a", [1, 2])
-        wait_for_alarm(cases.broker, sink("a"), "still runs on the server", "semi-sync")
-        assert database.sql("SHOW PROCESSLIST").count("COMMIT") == 1
-        cases.expect("a", success=0)
+        cases.send("insert", [1, 2])
+        wait_for_alarm(cases.broker, sink("insert"), "still runs on the server", "semi-sync")
+        cases.send("call", [1, 2])
+        wait_for_alarm(cases.broker, sink("call"), "still runs on the server")
+        assert database.sql("SHOW PROCESSLIST").count("COMMIT") == 2
+        for name in kinds:
+            cases.expect(name, success=0)
+    for name in kinds:
+        cases.expect(name, success=2, failed=0)
+        assert cases.numbers(name) == [1, 2]
+
+
+def trusting(certificates):
+    return {"ssl": {"enable": True, "cacertfile": str(certificates / "ca.pem")}}
+
+
+def worker_threads(node):
+    found = set()
+    for task in Path(f"/proc/{node.pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # It has ended meanwhile.
+            if (task / "comm").read_text().strip() == "sink-mysql":
+                found.add(task.name)
+    return found
+
+
+def test_an_edit_ends_a_tls_connection_to_a_hung_server(start, database, certificates):
+    cases = start(a=(NUMBERS, trusting(certificates) | {"sql": INSERT, "timeout": {"total": "2s"}}))
+    cases.send("a", [1], success=1)
+    (thread,) = worker_threads(cases.broker)
+    with database.stopped():
+        cases.send("a", [2])
+        wait_for(lambda: cases.broker.sink(sink("a"))["inflight"])
+        cases.broker.write_rules("r.yaml", cases.rules.replace("2s", "1m"))
+        cases.broker.ask("rules reload")
+        wait_for(lambda: thread not in worker_threads(cases.broker))
     cases.expect("a", success=2, failed=0)
     assert cases.numbers("a") == [1, 2]
+
+
+def test_a_login_times_out_on_a_tls_connection_to_a_hung_server(sluice, database, certificates):
+    store = MySQLStore(database)
+    node = store.start(sluice, store.users(pool_size=1, query_timeout="1s", **trusting(certificates))[1])
+    assert login(node, "ada") == 0
+    with database.stopped():
+        assert login(node, "ada") == UNAVAILABLE
+        wait_for(lambda: "time" in alarm_text(node))
+    wait_for(lambda: alarms(node) == [])
+    assert login(node, "ada") == 0
 
 
 def test_tls_is_required_and_verified_and_the_login_works_with_and_without_it(start, database, certificates):
@@ -312,22 +430,33 @@ def test_tls_is_required_and_verified_and_the_login_works_with_and_without_it(st
     }
     actions = working | {name: action for name, (action, _) in failing.items()}
     cases = start(**{name: (NUMBERS, action) for name, action in actions.items()})
+    before = status(database, "Com_stmt_execute")
     for name in working:
-        cases.send(name, [1, 2], success=2)
+        cases.send(name, range(64), success=64)
+    assert status(database, "Com_stmt_execute") - before < 32, "the right to insert suffices for shared statements"
     for name, (_, error) in failing.items():
         cases.send(name, [1])
         wait_for_alarm(cases.broker, sink(name), error)
 
 
-@pytest.mark.soak
-def test_a_certificate_for_another_name_is_refused(sluice, client, closing, certificates):
-    files = [f"--ssl-cert={certificates}/elsewhere.pem", f"--ssl-key={certificates}/elsewhere.key"]
-    database = closing(MariaDB(None, *files)).start()
-    tls = {"enable": True, "cacertfile": str(certificates / "ca.pem")}
-    action = {"sql": INSERT, "server": f"localhost:{database.port}", "ssl": tls}
-    cases = Cases(sluice, client, database, {"a": (NUMBERS, action)})
-    cases.send("a", [1])
-    wait_for_alarm(cases.broker, sink("a"), "TLS")
+def test_a_name_with_several_addresses_is_judged_by_the_one_that_greets(start, database, certificates, hosts, closing):
+    """The first address refuses, and the second of `localhost` is silent. The certificate is for `localhost` and
+    127.0.0.1."""
+    closing(socket.create_server(("127.0.0.3", database.port)))
+    named = {"sql": INSERT, "server": f"db.test:{database.port}"}
+    actions = {
+        "plain": named,
+        "secure": named | trusting(certificates) | {"server": f"localhost:{database.port}", "connect_timeout": "3s"},
+        "misnamed": named | trusting(certificates),
+        "absent": named | {"database": "absent"},
+    }
+    cases = start(hosts, **{name: (NUMBERS, action) for name, action in actions.items()})
+    for name in actions:
+        cases.send(name, [1])
+    wait_for_alarm(cases.broker, sink("misnamed"), "TLS")
+    wait_for_alarm(cases.broker, sink("absent"), "Unknown database")
+    for name in ("plain", "secure"):
+        cases.expect(name, success=1)
 
 
 @pytest.mark.soak
@@ -341,11 +470,11 @@ def test_a_missing_login_plugin_is_named_with_its_folder(sluice, client, databas
     wait_for_alarm(broker, "mysql:out~1", "caching_sha2_password.so", f"missing in {tmp_path}/mariadb-plugins")
 
 
-def test_a_server_without_tls_gets_no_login_when_tls_is_required(start, closing):
+def test_a_server_without_tls_gets_no_login_when_tls_is_required(start, hosts, closing):
     listener = closing(socket.create_server(("127.0.0.1", 0)))
     listener.settimeout(30)
-    keys = {"server": f"127.0.0.1:{listener.getsockname()[1]}", "ssl": {"enable": True, "verify": "verify_none"}}
-    cases = start(a=(NUMBERS, keys | {"sql": INSERT}))
+    keys = {"server": f"db.test:{listener.getsockname()[1]}", "ssl": {"enable": True, "verify": "verify_none"}}
+    cases = start(hosts, a=(NUMBERS, keys | {"sql": INSERT}))
     greeting = b"\x0a8.4.0\0" + b"1" * 12 + b"\0\xff\xf7\xff\2\0\xff\xdf\x15" + bytes(10) + b"2" * 12
     greeting += b"\0caching_sha2_password\0"
 
