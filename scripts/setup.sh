@@ -32,10 +32,11 @@ TEXT
     exit 0
 fi
 
+state() { dpkg-query -W -f='${db:Status-Abbrev}' "$1" 2>/dev/null || true; }
+
 missing=()
 for name in "${packages[@]}"; do
-    status=$(dpkg-query -W -f='${db:Status-Abbrev}' "$name" 2>/dev/null || true)
-    [[ $status == [ih]i* ]] || missing+=("$name")
+    [[ $(state "$name") == [ih]i* ]] || missing+=("$name")
 done
 [[ ${#missing[@]} -eq 0 ]] && exit 0
 
@@ -47,31 +48,65 @@ if [[ $(id -u) -ne 0 ]]; then
     fi
     as_root=(sudo)
 fi
+
+# Debian starts the servers that it installs and enables them at boot, some on all interfaces and without a login. Tests and
+# benchmarks start their own, and use only promtool of Prometheus. A server that was installed before stays as it is.
+switch_off() {  # SERVICE
+    if command -v systemctl >/dev/null; then
+        "${as_root[@]}" systemctl disable "$1" || return
+    elif [[ -e ${DPKG_ROOT:-}/etc/init.d/$1 ]]; then
+        "${as_root[@]}" update-rc.d "$1" disable || return
+    fi
+    # The machine's own policy may have let it start.
+    ! "${as_root[@]}" service "$1" status || "${as_root[@]}" service "$1" stop
+}
+
+finish() {  # also after an installation that failed half-way
+    local name service unit
+    [[ -z $wrote_policy ]] || "${as_root[@]}" rm -f "$policy"
+    for name in "${missing[@]}"; do
+        case $name in
+        influxdb | mosquitto | nats-server | pgbouncer | postgresql | prometheus | redis-server | victoria-metrics) service=$name ;;
+        nginx-light) service=nginx ;;
+        *) continue ;;
+        esac
+        [[ $(state "$name") == ?[!nc]* ]] || continue
+        # The user's unit, for a server that is not from a package.
+        unit=${DPKG_ROOT:-}/etc/systemd/system/$service.service
+        [[ ! -f $unit ]] || continue
+        if switch_off "$service" &>/dev/null; then
+            echo "setup: $name is installed for tests and benchmarks; its system service is switched off"
+        else
+            echo "setup: cannot switch off the system service of $name. As root: systemctl disable --now $service" \
+                "(without systemd: update-rc.d $service disable; service $service stop)" >&2
+        fi
+    done
+}
+
+# Packages ask this program before they start or stop a service. It refuses only during this script's installation.
+policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d
+wrote_policy=
+trap finish EXIT
+if [[ ! -e $policy && ! -L $policy ]]; then
+    wrote_policy=yes
+    "${as_root[@]}" tee "$policy" >/dev/null <<'SCRIPT'
+#!/bin/sh
+# Temporary; Sluice's scripts/setup.sh removes it.
+[ -z "$SLUICE_SETUP" ] || exit 101
+SCRIPT
+    "${as_root[@]}" chmod 755 "$policy"
+fi
+
 echo "setup: installing ${missing[*]}"
 # By env: sudo hands no variables on. A question of a package would be asked where nobody sees it.
 # Without --no-remove, apt would replace an installed MySQL with MariaDB.
-install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=120)
+install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive SLUICE_SETUP=1 timeout 900 apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=120)
 # The package lists of a machine may be missing or stale, so a failure is tried once more with fresh ones.
-"${install[@]}" "${missing[@]}" >/dev/null 2>&1 || {
-    "${as_root[@]}" timeout 300 apt-get update
-    "${install[@]}" "${missing[@]}"
-}
-
-# Debian starts the servers that it installs as system services, some of them on all interfaces and without a login. Tests and
-# benchmarks start their own, and use only promtool of Prometheus. A server that was installed before stays as it is.
-command -v systemctl >/dev/null || exit 0
-stop() {  # SERVICE: also succeeds where systemd is installed but not running, as in a container
-    [[ $(systemctl is-system-running 2>/dev/null) == offline ]] || "${as_root[@]}" systemctl stop "$1"
-}
-for name in "${missing[@]}"; do
-    case $name in
-    influxdb | mosquitto | nats-server | pgbouncer | prometheus | redis-server | victoria-metrics) service=$name ;;
-    mariadb-server | nginx-light) service=${name%-*} ;;
-    *) continue ;;
-    esac
-    if "${as_root[@]}" systemctl disable "$service" &>/dev/null && stop "$service"; then
-        echo "setup: $name is installed for tests and benchmarks; its system service is switched off"
-    else
-        echo "setup: cannot switch off the system service of $name. As root: systemctl disable --now $service" >&2
-    fi
-done
+if ! "${install[@]}" "${missing[@]}" &>/dev/null &&
+    ! { "${as_root[@]}" timeout 300 apt-get update && "${install[@]}" "${missing[@]}"; }; then
+    cat >&2 <<TEXT
+setup: apt could not install the packages. This script removes none: if one of yours conflicts, build in a container, or decide
+yourself with: apt-get install --no-install-recommends ${missing[*]}
+TEXT
+    exit 1
+fi
