@@ -30,7 +30,7 @@ package struct MySQLServer: Sendable {
     /// Declares the connection keys of an authenticator or an authorization source.
     package init(_ keys: KeySection) {
         self.init(
-            address: keys.declare("server", Self.addressType, .required, doc: Self.addressDoc),
+            address: keys.declare("server", Self.addressType.with(.destination), .required, doc: Self.addressDoc),
             database: keys.declare("database", .nonEmptyString, .required, doc: "The database's name."),
             username: keys.declare("username", .nonEmptyString, default: "root", doc: "The user to log in as."),
             password: keys.declare("password", .secret, doc: "The user's password."),

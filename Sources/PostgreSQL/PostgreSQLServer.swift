@@ -35,7 +35,8 @@ package struct PostgreSQLServer: Sendable {
     }
 
     package init(_ keys: KeySection) {
-        hosts = Self.hosts(keys.declare("server", Self.hostsType, .required, doc: Self.hostsDoc)) ?? []
+        hosts =
+            Self.hosts(keys.declare("server", Self.hostsType.with(.destination), .required, doc: Self.hostsDoc)) ?? []
         database = keys.declare("database", .nonEmptyString, .required, doc: "The database's name.")
         username = keys.declare("username", .nonEmptyString, .required, doc: "The role to log in as.")
         password = keys.declare("password", .secret, doc: "The role's password.")

@@ -62,9 +62,7 @@ package struct ChainEditor: Sendable {
         let definitions = table.definitions
         let stored = definitions.entries[kind, default: []][try index(of: id, in: definitions)].definition
         let shown = Self.shown(stored)
-        let isMoved = ["url", "server", "servers", "sentinel", "endpoint"].contains {
-            ![shown[$0], stored[$0]].contains(definition[$0])
-        }
+        let isMoved = EntryKeys.destinations.contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
         let definition = try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
         let newID = try validate(definition, mayReadFiles: mayReadFiles)
         guard newID == id else {

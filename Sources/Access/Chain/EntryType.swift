@@ -57,18 +57,25 @@ extension AccessFailure {
     }
 }
 
-extension JSONValue {
-    /// Of all types of entries.
-    private static let secretKeys = Set(
-        (AuthenticatorSettings.variants.map(\.fields) + SourceSettings.variants.map(\.fields))
-            .flatMap(\.fields).filter { $0.isSecret }.map { $0.name })
+/// The names of keys, from the fields of all types of entries.
+enum EntryKeys {
+    static let secrets = names { $0.isSecret }
+    /// They decide who receives the secrets.
+    static let destinations = names { $0.traits.contains(.destination) }
 
+    private static func names(where isIncluded: (any ConfigField) -> Bool) -> Set<String> {
+        let variants = AuthenticatorSettings.variants.map(\.fields) + SourceSettings.variants.map(\.fields)
+        return Set(variants.flatMap(\.fields).filter(isIncluded).flatMap { [$0.name] + $0.aliases })
+    }
+}
+
+extension JSONValue {
     /// An entry as the API shows it.
     init(showing node: YAMLNode) {
         self = JSONValue(node.withoutSecrets.json.bytes) ?? [:]
         let hidden = JSONValue.string(YAMLNode.hiddenText)
         // These take no placeholders, so a `${` in them is part of the secret.
-        for name in Self.secretKeys where self[name] != nil { self[name] = hidden }
+        for name in EntryKeys.secrets where self[name] != nil { self[name] = hidden }
         if self["ssl"]?["keyfile"]?.string?.isPEM == true { self["ssl"]?["keyfile"] = hidden }
     }
 

@@ -15,7 +15,8 @@ struct HTTPAccessSettings: Sendable {
     init(_ keys: KeySection) {
         method = keys.declare("method", FieldType<Method>.choice, default: .post, doc: "The HTTP method.")
         url = keys.declare(
-            "url", .url(.nonEmptyString), .required, doc: "An http:// or https:// URL; the path may have placeholders.")
+            "url", .url(.nonEmptyString).with(.destination), .required,
+            doc: "An http:// or https:// URL; the path may have placeholders.")
         headers = keys.declare("headers", .headers, default: [], doc: "Request headers; may have placeholders.").map {
             ($0.name, $0.value)
         }

@@ -45,7 +45,7 @@ struct TokenSettings: Sendable {
         secretIsBase64 = keys.declare("secret_base64_encoded", .bool, default: false, doc: "The secret is Base64.")
         let publicKey = Field("public_key", .nonEmptyString, doc: "The key as PEM text, or the path of a PEM file.")
         self.publicKey = keys.declare(publicKey)
-        let endpoint = Field("endpoint", .url(.nonEmptyString), doc: "The JWK set: a URL or a file.")
+        let endpoint = Field("endpoint", .url(.nonEmptyString).with(.destination), doc: "The JWK set: a URL or a file.")
         let location = keys.declare(endpoint)
         keySet = usesKeySet ? location : nil
         refreshInterval = keys.declare(
