@@ -41,6 +41,7 @@ DATABASE_USERS = {"mechanism": "password_based", "backend": "postgresql", **DATA
 DATABASE_RULES = {"type": "postgresql", **DATABASE}
 DATABASE_SECRETS = {"authentication[].password", "authorization.sources[].password"}
 SENTINEL = {"redis_type": "sentinel", "servers": "127.0.0.1:1", "sentinel": "main", "cmd": "HMGET k password salt"}
+SENTINEL_SECRETS = {"authentication[].sentinel_password", "authorization.sources[].sentinel_password"}
 
 
 def test_there_are_keys_that_take_secrets():
@@ -55,7 +56,7 @@ def test_no_message_about_a_wrong_configuration_shows_a_secret(tmp_path, literal
         tree = {"authentication": [{"mechanism": "jwt"}]} if path.startswith("authentication") else {}
         if path in DATABASE_SECRETS:
             tree = {"authentication": [dict(DATABASE_USERS)], "authorization": {"sources": [dict(DATABASE_RULES)]}}
-        if path.endswith("[].sentinel_password"):
+        if path in SENTINEL_SECRETS:
             tree = {"authentication": [{"mechanism": "password_based", "backend": "redis", **SENTINEL}]}
             tree["authorization"] = {"sources": [{"type": "redis", **SENTINEL}]}
         put(tree, path, CANARY if literal else "${env:CANARY}")
@@ -145,9 +146,12 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
             {"mechanism": "password_based", "backend": "http", "url": away + "/${env:CANARY}", **http}, DATABASE_USERS],
         "authorization": {"sources": [{"type": "http", "url": asked.url + "/${env:CANARY}", **http}, DATABASE_RULES]},
     }
+    redis = {**SENTINEL, "password": "${env:CANARY}", "sentinel_password": "${env:CANARY}"}
+    config["authentication"].append({"mechanism": "password_based", "backend": "redis", **redis})
+    config["authorization"]["sources"].append({"type": "redis", **redis, "cmd": "HGETALL k"})
     tls = {"ssl_options": {**pair, "sni_hosts": {"x": pair}}, "bind": "127.0.0.1:0"}
     config["listeners"] = {"ssl": {"x": json.loads(json.dumps(tls))}, "wss": {"x": json.loads(json.dumps(tls))}}
-    for path in set(secret_keys()) - DATABASE_SECRETS:
+    for path in set(secret_keys()) - DATABASE_SECRETS - SENTINEL_SECRETS:
         # A key of a group that does not stand above fails the start: it needs its neighbours there.
         put(config, path, "${env:CANARY}")
     broker = sluice(config, {"secret.yaml": RULES.replace("{AUTH}", auth).replace("URL", asked.url)}, env={"CANARY": CANARY, "SWIFT_BACKTRACE": "enable=yes,interactive=no,symbolicate=off"})
