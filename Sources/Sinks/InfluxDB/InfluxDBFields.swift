@@ -10,10 +10,9 @@ enum InfluxDBConnectorFields {
 
     static let server = Field(
         "server",
-        FieldType<HTTPURL>.scalar("a server such as influx:8086 or https://host, without credentials or a query") {
-            text, _ in
-            url(ofServer: text)
-        }, default: defaultServer, hotReload: true,
+        FieldType<HTTPURL>.scalar(
+            "a server such as influx:8086 or a URL such as https://host/path, without credentials or a query"
+        ) { text, _ in url(ofServer: text) }, default: defaultServer, hotReload: true,
         doc: "host:port, or a URL. The default port is 8086, and 443 with https://."
     ).with(.plain, .destination, .prominent)
     static let connectTimeout = ConnectorFields.connectTimeout(default: 15)
@@ -63,13 +62,15 @@ enum InfluxDBConnectorFields {
 
     /// It has a port, and its path does not end with a slash.
     private static func url(ofServer text: String) -> HTTPURL? {
-        guard var url = HTTPURL(text.hasSubstring("://") ? text : "http://" + text),
+        let hasScheme = text.hasSubstring("://")
+        guard var url = HTTPURL(hasScheme ? text : "http://" + text),
             let address = ServerAddress(url.authority, defaultPort: url.isSecure ? 443 : 8086),
             url.path.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "?") })
         else { return nil }
         url.authority = address.description
         while url.path.hasSuffix("/") { url.path.removeLast() }
-        return url
+        // A path may hold a credential, and is hidden from viewers only in a URL.
+        return hasScheme || url.path.isEmpty ? url : nil
     }
 
     private static func check(_ values: ConfigValues, _ context: inout ReadContext) {
