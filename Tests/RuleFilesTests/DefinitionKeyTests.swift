@@ -40,11 +40,26 @@ private struct Leaf: CustomTestStringConvertible {
     }
 
     /// Whether an administrator gets a text that is written here.
-    var isShownToAdministrators: Bool { DefinitionKey(kind, type: type).masked(definition).text.contains("canary") }
+    var isShownToAdministrators: Bool {
+        DefinitionKey(kind, type: type).masked(definition(at: path)).text.contains("canary")
+    }
 
-    var isShownToViewers: Bool { viewerGets(DefinitionKey(kind, type: type), definition) }
+    var isShownToViewers: Bool { viewerGets(DefinitionKey(kind, type: type), definition(at: path)) }
 
-    private var definition: JSONValue { path.reversed().reduce(JSONValue.string("canary")) { .object([$1: $0]) } }
+}
+
+private func definition(at path: [String]) -> JSONValue {
+    path.reversed().reduce(JSONValue.string("canary")) { .object([$1: $0]) }
+}
+
+private func wasShownToViewers(_ path: [String]) -> Bool {
+    guard let name = path.first, !path.contains(where: TemplateMask.freeMappings.contains) else { return false }
+    let rest = Array(path.dropFirst())
+    switch ReleasedKeyNames.visibility(of: definition(at: rest), named: name) {
+    case .all: return true
+    case .parts: return wasShownToViewers(rest)
+    case .nothing, .origin, .names: return false
+    }
 }
 
 /// Whether a viewer gets all of a definition that has one member at each level.
@@ -103,12 +118,23 @@ struct DefinitionKeyTests {
     }
 
     @Test func `one type's secret is an ordinary name in another's template`() {
-        let action: JSONValue = ["parameters": ["payload": ["token": "${token}", "password": "written"]]]
-        let shown = DefinitionKey(.action, type: "mqtt").masked(action)
-        #expect(shown == ["parameters": ["payload": ["token": "${token}", "password": "******"]]])
+        var payload: JSONValue = ["token": "${token}", "password_changed": "${changed}", "secret_level": 3]
+        payload["password"] = "written"
+        let shown = DefinitionKey(.action, type: "mqtt").masked(["parameters": ["payload": payload]])
+        payload["password"] = "******"
+        #expect(shown == ["parameters": ["payload": payload]])
     }
 
-    @Test func `every type has a title and a summary`() {
-        #expect(SinkRegistry.all.filter { $0.label.title == $0.name || $0.label.summary.isEmpty }.map { $0.name } == [])
+    @Test func `a viewer gets every key that release 0.3 showed`() {
+        let lost = Leaf.all.flatMap { leaf in
+            // Any mapping may have a note.
+            let notes = leaf.path.indices.map { Array(leaf.path[..<$0]) + ["x-note"] }
+            return ([leaf.path] + notes).filter { path in
+                let key = DefinitionKey(leaf.kind, type: leaf.type)
+                let isSecret = path == leaf.path && leaf.field.isSecret
+                return wasShownToViewers(path) && !isSecret && !viewerGets(key, definition(at: path))
+            }.map { "\(leaf.kind) \(leaf.type): \($0.joined(separator: "."))" }
+        }
+        #expect(Set(lost).sorted() == [])
     }
 }

@@ -31,11 +31,9 @@ package enum RuleFileSchema {
 
     /// The structure of each kind and type of object.
     static let definitionShapes: [ObjectType: ValueShape] = {
-        let times = ["created_at", "last_modified_at"].map { key($0, .integer(0...Int.max), "") }
-        let metadata = key(RuleFields.metadata.name, .object(named: "metadata", times), "")
         var shapes: [ObjectType: ValueShape] = [
-            ObjectType(kind: .rule): .anyOf([rule, .object(named: "rule", [metadata])]),
-            ObjectType(kind: .webhook): rootWebhook, ObjectType(kind: .archive): rootArchive,
+            ObjectType(kind: .rule): rule, ObjectType(kind: .webhook): rootWebhook,
+            ObjectType(kind: .archive): rootArchive,
         ]
         for type in SourceRegistry.all { shapes[ObjectType(kind: .source, type: type.typeName)] = .object(type.fields) }
         for type in SinkRegistry.all {

@@ -20,13 +20,14 @@ struct ArchiveSinkType: SinkType {
         static let retention = Field(
             group: "retention", FieldSet("retention", [maxAge, maxBytes, minFree]), hotReload: true,
             doc: "When the oldest files are deleted."
-        ).with(.prominent)
+        ).with(.plain, .prominent)
         static let size = Field(
             "size", .byteSize(.kilobytes(1)...(.gigabytes(1))), default: .megabytes(256),
             doc: "Maximum size of a file's uncompressed rows.")
         static let rotate = Field(
             group: "rotate", FieldSet("rotate", [size]), hotReload: true,
-            doc: "When a file is rotated before the end of the hour.")
+            doc: "When a file is rotated before the end of the hour."
+        ).with(.plain)
         static let copies = Field(
             "copies", .int(1...9), hotReload: true,
             doc: "In a cluster, how many nodes have each file, including the one that wrote it;"

@@ -76,6 +76,7 @@ package enum DeliveryFields {
         }
     }
     package static let retry = Field(group: "retry", Retry.all, hotReload: true, doc: "When a delivery is retried.")
+        .with(.plain)
 
     package enum Buffer {
         package static let mode = Field(
@@ -109,7 +110,9 @@ package enum DeliveryFields {
     }
     /// ``memoryBuffer`` with `replicate`.
     static let replicableBuffer = Field(group: "buffer", Buffer.replicable, hotReload: true, doc: "The row queue.")
-    package static let memoryBuffer = Field(group: "buffer", Buffer.all, hotReload: true, doc: "The row queue.")
+        .with(.plain)
+    package static let memoryBuffer = Field(group: "buffer", Buffer.all, hotReload: true, doc: "The row queue.").with(
+        .plain)
 
     package enum Batch {
         package static let maximumMessages = Field("max_messages", .int(1...100_000), doc: "1 disables batching.")
@@ -122,6 +125,7 @@ package enum DeliveryFields {
         static let all = limits.adding([format])
     }
     package static let batch = Field(group: "batch", Batch.all, hotReload: true, doc: "Several rows in one write.")
+        .with(.plain)
 
     package enum Timeout {
         package static let connect = Field("connect", .duration, doc: "Default: the connector's connect_timeout.")
@@ -130,7 +134,8 @@ package enum DeliveryFields {
         static let all = FieldSet("timeout", [connect, total])
     }
     package static let timeout = Field(
-        group: "timeout", Timeout.all, hotReload: true, doc: "How long a request may take.")
+        group: "timeout", Timeout.all, hotReload: true, doc: "How long a request may take."
+    ).with(.plain)
 
     package enum Breaker {
         package static let failures = Field("failures", .int(0...1_000_000), default: 10, doc: "In a row; 0 disables.")
@@ -138,7 +143,8 @@ package enum DeliveryFields {
         static let all = FieldSet("circuit_breaker", [failures, openFor])
     }
     package static let breaker = Field(
-        group: "circuit_breaker", Breaker.all, hotReload: true, doc: "Backs off after repeated failures.")
+        group: "circuit_breaker", Breaker.all, hotReload: true, doc: "Backs off after repeated failures."
+    ).with(.plain)
 
     /// EMQX's `resource_opts`.
     package enum Resource {

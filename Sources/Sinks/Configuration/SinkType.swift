@@ -164,7 +164,6 @@ package protocol SinkType: Sendable {
 
 extension SinkType {
     package var aliases: [String] { [] }
-    package var label: SinkLabel { SinkLabel(name, "") }
     package var hasInlineForm: Bool { true }
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }

@@ -8,14 +8,17 @@ package enum TemplateMask {
     package static let urlKeys: Set = ["url", "path", "proxy", "server", "token_url", "webhook", "http"]
     /// Mappings whose keys the user chooses.
     package static let freeMappings: Set = ["headers", "body", "envelope"]
+    /// Masked also where no field declares them. Another name here would hide data that released versions show.
+    private static let secretNames: Set = [
+        "password", "secret", "previous_secret", "client_secret", "bearer", "secret_access_key",
+    ]
     /// Stands for an origin that is hidden, since a connector needs a valid one.
     private static let hiddenOrigin = "http://hidden.invalid"
 
     /// For names that no field declares, such as the members of a payload's template.
     /// - Parameter isFree: whether the key lies in one of the ``freeMappings``, where more names count.
     package static func suggestsSecret(key: String, isFree: Bool) -> Bool {
-        if isFree { return CredentialName.isOne(key) }
-        return key.split(separator: "_").contains { ["password", "secret", "bearer"].contains($0) }
+        isFree ? CredentialName.isOne(key) : secretNames.contains(key)
     }
 
     /// The mask, unless the text only refers to the secret.

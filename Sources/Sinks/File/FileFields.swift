@@ -58,6 +58,7 @@ package enum FileActionFields {
             "rotate", [size, every, timeZone, UnsupportedField("messages", accepts: "0"), UnsupportedField("idle")])
     }
     package static let rotate = Field(group: "rotate", Rotate.all, hotReload: true, doc: "When a file is rotated.")
+        .with(.plain)
 
     package enum Retention {
         package static let maximumFiles = Field(
@@ -72,7 +73,7 @@ package enum FileActionFields {
     }
     package static let retention = Field(
         group: "retention", Retention.all, hotReload: true, doc: "When old files are deleted."
-    ).with(.prominent)
+    ).with(.plain, .prominent)
 
     static let all = FieldSet(
         "actions.file",

@@ -5,8 +5,9 @@ enum ServerFields {
     private static let common: [any ConfigField] = [
         DeliveryFields.connector, DeliveryFields.enable, DeliveryFields.timeout, DeliveryFields.description,
         DeliveryFields.tags, DeliveryFields.createdAt, DeliveryFields.modifiedAt,
-        Field(group: "retry", DeliveryFields.Retry.schedule, hotReload: true, doc: DeliveryFields.retry.doc),
-        Field(group: "batch", DeliveryFields.Batch.limits, hotReload: true, doc: DeliveryFields.batch.doc),
+        Field(group: "retry", DeliveryFields.Retry.schedule, hotReload: true, doc: DeliveryFields.retry.doc).with(
+            .plain),
+        Field(group: "batch", DeliveryFields.Batch.limits, hotReload: true, doc: DeliveryFields.batch.doc).with(.plain),
         DeliveryFields.replicableBuffer, DeliveryFields.order, DeliveryFields.orderKey, DeliveryFields.breaker,
         DeliveryFields.resource, DeliveryFields.templates, DeliveryFields.rateLimit, DeliveryFields.deadLetter,
         UnsupportedField("local_topic", accepts: "", instead: "write a rule that selects the topic"),

@@ -192,7 +192,7 @@ package enum HTTPActionFields {
             return try BatchEnvelope(node, format: values[DeliveryFields.Batch.format])
         }
     }
-    static let batch = Field(group: "batch", Batch.all, hotReload: true, doc: DeliveryFields.batch.doc)
+    static let batch = Field(group: "batch", Batch.all, hotReload: true, doc: DeliveryFields.batch.doc).with(.plain)
 
     package static let all = FieldSet(
         "actions.http",
