@@ -11,7 +11,8 @@ import { messageOf, notice } from "./states.js";
  * The fields of a server, followed by a button that tests them if the type has a test.
  * @param {string} type
  * @param {Child} fields
- * @param {() => { key: ObjectKey, definition: Definition }} draft masks stand for the secrets of the key's object
+ * @param {() => { key: ObjectKey, definition: Definition, index?: number }} draft masks stand for the secrets of the
+ *   key's object; `index` chooses one of a rule's actions
  */
 export function withConnectionTest(type, fields, draft) {
   if (!session.isAdministrator || !findType(type)?.testable) return fields;

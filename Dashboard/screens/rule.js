@@ -112,7 +112,7 @@ export async function render({ root, id, query, signal }) {
     draft.keep();
     evaluate();
   };
-  const actions = actionsEditor(definition.actions, { ruleId: rule?.id, forms, onChange: update });
+  const actions = actionsEditor(definition.actions, { ruleId: rule?.id, forms, isEditable, onChange: update });
   const sample = sampleEditor({
     events,
     given,

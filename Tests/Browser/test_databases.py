@@ -6,7 +6,7 @@ import json
 from playwright.sync_api import expect
 
 from scene import publish
-from support.api import MASK
+from support.api import MASK, brokers, serve
 from support.influxdb import InfluxDB
 from support.mysql import MariaDB
 from support.processes import PASSWORD
@@ -112,3 +112,26 @@ def test_an_inline_redis_action_keeps_each_line_as_one_argument(lone_node, open_
         tab.shows(WORKS)
         publish(lone_node, "in/a", ["a b"], "pump")
         wait_for(lambda: redis.lrange("list of pump", 0, -1) == [b"a b, and more", b" two\nlines", b""])
+
+
+def test_one_of_two_actions_on_a_server_is_tested_after_an_edit(lone_node, open_tab):
+    with running(Redis()) as server:
+        login = {"server": server.keys["server"], "password": PASSWORD}
+        actions = [{"redis": login | {"command_template": ["SET", key, "v"]}} for key in "ab"]
+        lone_node.api.post("rules", {"id": "pair", "sql": 'SELECT * FROM "in/#"', "actions": actions}, 201)
+        tab = open_tab(lone_node)
+        tab.go("rules/pair")
+        tab.main.get_by_label("command_template").last.fill("SET\nedited\nv")
+        tab.main.get_by_role("button", name="Test connection").last.click()
+        tab.shows(WORKS)
+
+
+def test_a_rule_from_a_file_offers_no_connection_test(open_tab):
+    action = {"redis": {"server": "127.0.0.1:9", "password": "${env:SECRET}", "command_template": ["PING"]}}
+    rules = {"version": 1, "rules": {"filed": {"sql": 'SELECT * FROM "in/#"', "actions": [action]}}}
+    with brokers() as start:
+        tab = open_tab(serve(start, rules={"a.yaml": json.dumps(rules)}, env={"SECRET": "text"}))
+        tab.go("rules/filed")
+        expect(tab.field("command_template")).to_have_value("PING")
+        expect(tab.main.get_by_role("button", name="Test connection")).to_have_count(0)
+        tab.page.goto("about:blank")

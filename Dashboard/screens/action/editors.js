@@ -98,14 +98,13 @@ export function inlineEditor(rule, position, { forms, signal }) {
   const items = [rule.definition.actions].flat();
   const index = indexOfInline(items, position);
   const draft = draftOf(rule, items[index], `action ${position}`);
-  const outcome = () => {
-    const actions = items.map((item, place) => (place === index ? draft.value : item));
-    return {
-      edits: [saving(keyOf("rule", rule.name), { ...rule.definition, actions }, draft.base)],
-      name: rule.name,
-    };
-  };
-  return settingsForm(rule, draft, itemFields(draft.value, forms, rule.name).fields, outcome, signal);
+  const actions = items.map((item, place) => (place === index ? draft.value : item));
+  const outcome = () => ({
+    edits: [saving(keyOf("rule", rule.name), { ...rule.definition, actions }, draft.base)],
+    name: rule.name,
+  });
+  const { fields } = itemFields(actions, index, { forms, ruleId: rule.name, isEditable: !rule.origin });
+  return settingsForm(rule, draft, fields, outcome, signal);
 }
 
 /**

@@ -21,12 +21,13 @@ function mappingFields(item, key, keys) {
 }
 
 /**
- * @param {ActionItem} item edited in place
- * @param {Forms} forms
- * @param {string} ruleId empty for a new rule
+ * @param {ActionItem[]} actions all of the rule's, since their order decides which stored secret a mask stands for
+ * @param {number} index of the one that is edited in place
+ * @param {{ forms: Forms, ruleId?: string, isEditable: boolean }} options a new rule has no id
  * @returns {{ title: Child, fields: Child }}
  */
-export function itemFields(item, forms, ruleId = "") {
+export function itemFields(actions, index, { forms, ruleId = "", isEditable }) {
+  const item = actions[index];
   const reference = referenceOf(item);
   if (typeof item === "string" || reference) {
     const title = [
@@ -39,8 +40,10 @@ export function itemFields(item, forms, ruleId = "") {
   const inline = inlineFormOf(item, forms);
   if (inline) {
     const fields = mappingFields(item, inline.key, forms[`inline:${inline.type}`]);
-    const draft = () => ({ key: keyOf("rule", ruleId), definition: { actions: [item] } });
-    return { title: typeTitle(inline.type), fields: [withConnectionTest(inline.type, fields, draft), condition(item)] };
+    const draft = () => ({ key: keyOf("rule", ruleId), definition: { actions }, index });
+    // A file's rule refers to variables and files, which a draft may not.
+    const server = isEditable ? withConnectionTest(inline.type, fields, draft) : fields;
+    return { title: typeTitle(inline.type), fields: [server, condition(item)] };
   }
   if (item.function === "republish" || "republish" in item) {
     return {

@@ -88,16 +88,17 @@ async function chooseAction(ruleId, add) {
 
 /**
  * @param {ActionItem[]} actions edited in place
- * @param {{ ruleId?: string, forms: Forms, onChange: () => void }} options `onChange` is called when one is added or removed
+ * @param {{ ruleId?: string, forms: Forms, isEditable: boolean, onChange: () => void }} options `onChange` is called
+ *   when one is added or removed
  */
-export function actionsEditor(actions, { ruleId, forms, onChange }) {
+export function actionsEditor(actions, { ruleId, forms, isEditable, onChange }) {
   const element = h("div", { class: "action-list" });
 
   function draw() {
     replace(
       element,
-      actions.map((action, index) => {
-        const { title, fields } = itemFields(action, forms, ruleId);
+      actions.map((_, index) => {
+        const { title, fields } = itemFields(actions, index, { forms, ruleId, isEditable });
         const remove = () => change(() => actions.splice(index, 1));
         const label = t("Remove action {n}", { n: index + 1 });
         const heading = h(

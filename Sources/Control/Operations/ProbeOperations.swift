@@ -4,12 +4,14 @@ import RowQueue
 import RuleFiles
 import Sinks
 
-/// Tests a draft of a connector, an action, a source, or the inline action that is first in a rule. Nothing is stored,
+/// Tests a draft of a connector, an action, a source, or one of a rule's inline actions. Nothing is stored,
 /// and no row is sent. [EMQX: connectors_probe, actions_probe]
 package enum ProbeOperations {
     package struct Draft: ControlMessage {
         package var key: ObjectKey
         package var definition: JSONValue
+        /// Which of a rule's `actions` is tested, from 0.
+        package var index: Int?
 
         package init(key: ObjectKey, definition: JSONValue) {
             self.key = key
@@ -46,11 +48,7 @@ package enum ProbeOperations {
     private static func documents(for draft: Draft, among stored: [String: RuleObjectDocument]) throws(ControlError)
         -> [RuleObjectDocument]
     {
-        var document = draft.key.document(draft.definition)
-        document.value = try RuleSecrets.restored(document, from: stored[document.id])
-        if document.kind == .rule, let named = document.actionItems.first.flatMap({ NamedAction($0, name: "probe") }) {
-            document = named.connector ?? named.action
-        }
+        var document = try subject(of: draft, among: stored)
         document.value["enable"] = nil
         // The probe must not take over the session of the running action.
         document.value["clientid"] = nil
@@ -61,6 +59,22 @@ package enum ProbeOperations {
         }
         connector.value["enable"] = nil
         return [document, connector] + (document.kind == .source ? action(probing: connector) : [])
+    }
+
+    /// The object to test, with its secrets. An inline action is reduced to its connector, if it has one of its own.
+    private static func subject(of draft: Draft, among stored: [String: RuleObjectDocument]) throws(ControlError)
+        -> RuleObjectDocument
+    {
+        var document = draft.key.document(draft.definition)
+        guard let index = draft.index else {
+            document.value = try RuleSecrets.restored(document, from: stored[document.id])
+            return document
+        }
+        guard document.kind == .rule, document.actionItems.indices.contains(index),
+            let named = NamedAction(
+                try RuleSecrets.restoredAction(at: index, of: document, from: stored[document.id]), name: "probe")
+        else { throw ControlError(.rejected, "the draft has no inline action at index \(index)") }
+        return named.connector ?? named.action
     }
 
     private static func action(probing connector: RuleObjectDocument) -> [RuleObjectDocument] {

@@ -14,6 +14,19 @@ enum RuleSecrets {
         try restored(document.value, previous?.value, previous?.maskedValue, at: document.rootKey, path: "")
     }
 
+    /// One of a rule's actions, with the secrets that ``restored(_:from:)`` gives it. The others' masks need not be valid.
+    static func restoredAction(at index: Int, of rule: RuleObjectDocument, from previous: RuleObjectDocument?)
+        throws(ControlError) -> JSONValue
+    {
+        let key = rule.rootKey.member("actions")
+        let stored = previous?.actionItems ?? []
+        let shown = stored.map(key.masked)
+        let source = sources(of: rule.actionItems, among: shown)[index]
+        return try restored(
+            rule.actionItems[index], source.map { stored[$0] }, source.map { shown[$0] }, at: key,
+            path: "actions[\(index)]")
+    }
+
     /// A connector's secrets must be entered again when its server changes, but those of its actions need not. So the
     /// secrets that a receiver gets go to the connector.
     /// - Throws: if one cannot.

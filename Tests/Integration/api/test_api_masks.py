@@ -1,10 +1,13 @@
 """Where a mask stands for a secret, what it hides, and what it leaves alone."""
 
+import contextlib
 import json
 
 import pytest
 
 from support.api import MASK, brokers, serve
+from support.processes import PASSWORD
+from support.redis_server import Redis
 from support.services import feishu_signature
 from support.waiting import wait_for
 
@@ -204,3 +207,48 @@ def test_a_database_s_secret_is_masked_and_kept_in_each_form(api, name):
         rule = f"{name}-{number}"
         api.post("rules", {"id": rule, "sql": SQL, "enable": False, "actions": [{kind: inline | parameters}]}, 201)
         check_secret(api, f"rules/{rule}", ["actions"])
+
+
+def test_the_values_that_release_0_3_showed_are_shown(api):
+    viewer, note = api.role("viewer"), {"x-note": "text"}
+    payload = {"password_changed": "${payload.changed}", "bearer_type": "lte", "secret_level": 3}
+    webhook = {"url": f"http://{HERE}", "format": "plain", "buffer": {"drain": "oldest_first"}, "retry": note}
+    actions = [
+        {"webhook": webhook},
+        {"kafka": {"bootstrap_hosts": HERE, "topic": "t", "max_inflight": 10}},
+        {"mqtt": {"server": HERE, "topic": "t", "payload": payload}},
+    ]
+    metadata = {"name": "n", "tags": ["a"], "auth": {"type": "t", "pin": 1}, "url": "http://wiki/a", "owner": "o"}
+    api.post("rules", {"id": "old", "sql": SQL, "enable": False, "actions": actions, "metadata": metadata}, 201)
+    assert api.get("rules/old")["actions"] == actions
+    viewed = viewer.post("operations/objects.show", {"kind": "rule", "type": "", "name": "old"})["definition"]
+    assert viewed["actions"][:2] == actions[:2]
+    hidden = {"auth": {"type": "t", "pin": MASK}, "url": "http://wiki", "owner": MASK}
+    assert {name: viewed["metadata"][name] for name in metadata} == metadata | hidden
+
+
+def test_a_probe_finds_the_secret_of_one_of_two_actions_on_a_server(api):
+    with contextlib.closing(Redis()) as server:
+        login = {"server": server.start().keys["server"]}
+        actions = [{"redis": login | COMMAND | {"password": password}} for password in ("wrong", PASSWORD)]
+        shown = api.post("rules", {"id": "pair", "sql": SQL, "enable": False, "actions": actions}, 201)["actions"]
+
+        def probe(index, status):
+            draft = {"key": {"kind": "rule", "type": "", "name": "pair"}, "definition": {"actions": shown}}
+            return json.dumps(api.post("operations/objects.probe", draft | {"index": index}, status))
+
+        assert "WRONGPASS" in probe(0, 400)
+        probe(1, 200)
+        shown[1]["redis"]["command_template"] = ["SET", "edited", "v"]
+        probe(1, 200)
+        shown[0]["redis"]["server"] = ELSEWHERE
+        shown[1]["redis"] |= COMMAND
+        assert "actions[0].redis.password" in probe(0, 400)
+        assert "no inline action at index 2" in probe(2, 400) and "no inline action" in probe(-1, 400)
+
+
+def test_the_path_of_an_influxdb_server_needs_a_scheme_and_is_hidden_from_viewers(api):
+    connector = {"type": "influxdb", "name": "gateway", "parameters": TOKEN}
+    assert "https://host/path" in api.post("connectors", connector | {"server": f"{HERE}/hidden"}, 400)["message"]
+    api.post("connectors", connector | {"server": f"http://{HERE}/hidden"}, 201)
+    assert api.role("viewer").get("connectors/influxdb:gateway")["server"] == f"http://{HERE}"
