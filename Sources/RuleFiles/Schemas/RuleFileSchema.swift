@@ -120,7 +120,7 @@ package enum RuleFileSchema {
         let target = ValueShape.anyOf([.scalar, .object(named: "dead_letter", commonActionKeys + emqxKeys)])
         return set.fields.map { field in
             guard field.name == DeliveryFields.deadLetter.name else { return field }
-            return key(field.name, .list(target), aliases: field.aliases, field.doc).with(field.traits)
+            return key(field.name, .list(target), aliases: field.aliases, field.doc).with(field.traits, .reference)
         }
     }
 
