@@ -81,6 +81,7 @@ package struct ActionDefinition: Sendable {
     package var values: ConfigValues { configuration.values }
     /// Whether its templates may hold what EMQX does not know.
     package var extensions: Bool { configuration.extensions }
+    var syntax: TemplateSyntax { configuration.syntax }
 
     /// Read by `ReplyFields`; nil unless it publishes its receiver's responses.
     var reply: ConfigValues? { ReplyFields.values(of: configuration, type: sinkType) }

@@ -27,13 +27,12 @@ struct BinaryTemplateCheck {
     }
 
     /// - Returns: nil if the template has no such placeholder.
-    func finding(in expected: ExpectedJSON, _ text: String, extensions: Bool) -> Finding? {
+    func finding(in expected: ExpectedJSON, _ text: String, syntax: TemplateSyntax) -> Finding? {
         let bytes = Array(text.utf8)
-        for placeholder in Template.compile(text, extensions: extensions).placeholders where placeholder.kind == .value
-        {
+        for placeholder in syntax.compile(text).placeholders where placeholder.kind == .value {
             let written = String(decoding: bytes[placeholder.span], as: UTF8.self)
             // A filter makes text of the bytes.
-            guard Template.compile(written, extensions: extensions).isSingleValue else { continue }
+            guard syntax.compile(written).isSingleValue else { continue }
             var tracer = tracer
             let filter: String
             switch tracer.trace(path: placeholder.path).content {
@@ -43,7 +42,8 @@ struct BinaryTemplateCheck {
             default: continue
             }
             let asText =
-                extensions ? "${\(filter):\(placeholder.path.joined(separator: "."))}" : "base64_encode() in SELECT"
+                syntax.extensions
+                ? "${\(filter):\(placeholder.path.joined(separator: "."))}" : "base64_encode() in SELECT"
             let hint =
                 placeholder.span.count == bytes.count
                 ? "name another content type, such as application/octet-stream, or use \(asText)" : "use \(asText)"

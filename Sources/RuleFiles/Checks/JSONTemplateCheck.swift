@@ -13,25 +13,25 @@ enum JSONTemplateCheck {
         let kinds = CompiledRule.outputKinds(ofSQL: rule.sql)
         let binary = BinaryTemplateCheck(rule.compiled)
         return rule.actions.compactMap { use -> ConfigProblem? in
-            guard let (expected, extensions) = template(use, actions), let text = expected.node.text, !text.isEmpty
+            guard let (expected, syntax) = template(use, actions), let text = expected.node.text, !text.isEmpty
             else {
                 return nil
             }
-            switch binary?.finding(in: expected, text, extensions: extensions) {
+            switch binary?.finding(in: expected, text, syntax: syntax) {
             case .problem(let problem): return problem
             case .unknown: return nil
             case nil: break
             }
             return problem(
-                expected.node, text, kinds, extensions, expected.reason,
-                wantsEscapes: extensions && expected.requiresEscaping)
+                expected.node, text, kinds, syntax, expected.reason,
+                wantsEscapes: syntax.extensions && expected.requiresEscaping)
         }
     }
 
     /// The template of an action that has to give JSON.
     private static func template(
         _ use: RuleActionUse, _ actions: [String: ActionDefinition]
-    ) -> (expected: ExpectedJSON, extensions: Bool)? {
+    ) -> (expected: ExpectedJSON, syntax: TemplateSyntax)? {
         switch use.kind {
         case .console: return nil
         case .republish(let arguments):
@@ -40,20 +40,21 @@ enum JSONTemplateCheck {
             let isJSON = type.lowercased().contains("json") && !type.contains("${")
             let expected =
                 isJSON ? ExpectedJSON(node, because: "its Content-Type is \(type)") : ExpectedJSON(guessing: node)
-            return expected.map { ($0, arguments.extensions) }
+            return expected.map { ($0, TemplateSyntax(extensions: arguments.extensions)) }
         case .action(let id):
             guard let action = actions[id] else { return nil }
-            return action.sinkType.expectedJSON(action.configuration).map { ($0, action.extensions) }
+            return action.sinkType.expectedJSON(action.configuration).map { ($0, action.syntax) }
         }
     }
 
     // MARK: the trial
 
     private static func problem(
-        _ node: YAMLNode, _ text: String, _ kinds: [String: CompiledRule.OutputKind], _ extensions: Bool, _ why: String,
+        _ node: YAMLNode, _ text: String, _ kinds: [String: CompiledRule.OutputKind], _ syntax: TemplateSyntax,
+        _ why: String,
         wantsEscapes: Bool
     ) -> ConfigProblem? {
-        let template = Template.compile(text, extensions: extensions)
+        let template = syntax.compile(text)
         let bytes = Array(text.utf8)
         var trial: [UInt8] = []
         var scanner = JSONQuoteScanner()
@@ -73,7 +74,7 @@ enum JSONTemplateCheck {
                 return ConfigProblem(
                     .templateNotJSON, "\(written) is a string outside quotes, so this is not JSON; \(why)",
                     severity: .warning,
-                    hint: extensions
+                    hint: syntax.extensions
                         ? "write \"\(written)\" in quotes, or ${json:\(placeholder.path[0])}"
                         : "write \"\(written)\" in quotes",
                     in: node.source, at: place.start, length: place.length)

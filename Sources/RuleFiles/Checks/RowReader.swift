@@ -14,7 +14,8 @@ struct RowReader {
         -> [RowReader]
     {
         let tracer = origins.overRow
-        var readers = rule.references.templates.flatMap { templates(in: $0, extensions: rule.extensions, tracer) }
+        let own = TemplateSyntax(extensions: rule.extensions)
+        var readers = rule.references.templates.flatMap { templates(in: $0, syntax: own, tracer) }
         readers += rule.references.members.compactMap { RowReader(member: $0, tracer) }
         for use in rule.actions {
             if let condition = RowReader(expression: use.node["when"], isValue: false, tracer) {
@@ -23,26 +24,26 @@ struct RowReader {
             switch use.kind {
             case .console: break
             case .republish:
-                readers += use.republishNode.map { templates(in: $0, extensions: rule.extensions, tracer) } ?? []
+                readers += use.republishNode.map { templates(in: $0, syntax: own, tracer) } ?? []
             case .action(let id):
                 guard let action = actions[id] else { continue }
                 let replies = action.reply.map { ReplyFields.templates($0).map(\.node) } ?? []
                 for node in action.sinkType.templateNodes(action.configuration).compactMap({ $0 }) + replies {
-                    readers += templates(in: node, extensions: action.extensions, tracer)
+                    readers += templates(in: node, syntax: action.syntax, tracer)
                 }
             }
         }
         return readers
     }
 
-    private static func templates(in node: YAMLNode, extensions: Bool, _ tracer: OriginTracer) -> [RowReader] {
+    private static func templates(in node: YAMLNode, syntax: TemplateSyntax, _ tracer: OriginTracer) -> [RowReader] {
         guard let text = node.text else {
             let children = (node.items ?? []) + (node.entries ?? []).flatMap { [$0.key, $0.value] }
-            return children.flatMap { templates(in: $0, extensions: extensions, tracer) }
+            return children.flatMap { templates(in: $0, syntax: syntax, tracer) }
         }
         guard text.utf8.contains(UInt8(ascii: "$")) else { return [] }
         var tracer = tracer
-        let placeholders = Template.compile(text, extensions: extensions).placeholders.filter { $0.kind == .value }
+        let placeholders = syntax.compile(text).placeholders.filter { $0.kind == .value }
         for placeholder in placeholders { _ = tracer.trace(path: placeholder.path, at: placeholder.span) }
         return [
             RowReader(node: node, tracer: tracer, optionalSpans: Set(placeholders.filter(\.hasDefault).map(\.span)))

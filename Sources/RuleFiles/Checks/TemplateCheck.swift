@@ -6,19 +6,19 @@ import Sinks
 enum TemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
         guard let outputs = rule.outputs else { return [] }
-        var check = Check(
-            outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), extensions: rule.extensions)
+        let own = TemplateSyntax(extensions: rule.extensions)
+        var check = Check(outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), syntax: own)
         for node in rule.references.templates { check.read(node) }
         for node in rule.references.members { check.readMember(node) }
         for use in rule.actions {
             switch use.kind {
             case .console: break
             case .republish:
-                check.extensions = rule.extensions
+                check.syntax = own
                 check.readRepublish(use.node)
             case .action(let id):
                 guard let action = actions[id] else { continue }
-                check.extensions = action.extensions
+                check.syntax = action.syntax
                 for case let node? in action.sinkType.templateNodes(action.configuration) { check.read(node) }
                 if let reply = action.reply { check.readReply(reply) }
             }
@@ -32,13 +32,13 @@ private struct Check {
     let outputs: Set<String>
     /// Of outputs of which all members are known.
     let members: [String: Set<String>]
-    var extensions: Bool
+    var syntax: TemplateSyntax
     private(set) var problems: [ConfigProblem] = []
 
-    init(outputs: Set<String>, members: [String: Set<String>], extensions: Bool) {
+    init(outputs: Set<String>, members: [String: Set<String>], syntax: TemplateSyntax) {
         self.outputs = outputs
         self.members = members
-        self.extensions = extensions
+        self.syntax = syntax
     }
 
     /// Each problem takes time in proportion to its template, so one rule reports only so many.
@@ -81,7 +81,7 @@ private struct Check {
         let column = ReplyFields.responseColumn
         var check = Check(
             outputs: outputs.union([column]), members: members.merging([column: ReplyFields.responseMembers]) { $1 },
-            extensions: extensions)
+            syntax: syntax)
         check.problems = problems
         for template in ReplyFields.templates(reply) { check.read(template.node) }
         problems = check.problems
@@ -100,7 +100,7 @@ private struct Check {
 
     private mutating func readText(_ text: String, _ node: YAMLNode) {
         guard !isFull, text.contains("${") else { return }
-        let placeholders = Template.compile(text, extensions: extensions).placeholders
+        let placeholders = syntax.compile(text).placeholders
         for placeholder in placeholders where placeholder.kind == .value && !placeholder.hasDefault {
             guard !isFull, let name = placeholder.path.first else { continue }
             if let known = members[name], placeholder.path.count > 1, !known.contains(placeholder.path[1]) {
@@ -112,7 +112,10 @@ private struct Check {
                     near, node, placeholder.span)
             }
             guard !outputs.contains(name) else { continue }
-            let near = didYouMean(name, outputs.sorted()).map { "did you mean \"${\($0)}\"?" }
+            let near =
+                UnfilledPlaceholderCheck.needsVersion(placeholder)
+                ? UnfilledPlaceholderCheck.versionHint
+                : didYouMean(name, outputs.sorted()).map { "did you mean \"${\($0)}\"?" }
             let whole = placeholder.path.joined(separator: ".")
             report(
                 .templateUnknownField, "${\(whole)} is not produced by the rule's SELECT list (\(names))", near, node,

@@ -128,7 +128,7 @@ package struct RuleExplanation: Sendable, Encodable {
             let (target, templates) = action.sinkType.explanation(action.configuration)
             return Action(
                 name: use.name, kind: action.type, target: target, isEnabled: action.isEnabled,
-                templates: templates.compactMap { template($0.name, $0.text, action.extensions) })
+                templates: templates.compactMap { template($0.name, $0.text, action.syntax) })
         }
     }
 
@@ -138,14 +138,14 @@ package struct RuleExplanation: Sendable, Encodable {
         if case .template(let text) = arguments.retain { all.append(("retain", text)) }
         all.append(("user_properties", arguments.userProperties))
         all += arguments.mqttProperties.map { ("mqtt_properties.\($0.name)", $0.value) }
-        return all.compactMap { template($0.0, $0.1, arguments.extensions) }
+        return all.compactMap { template($0.0, $0.1, TemplateSyntax(extensions: arguments.extensions)) }
     }
 
     /// Nil without placeholders.
-    private static func template(_ name: String, _ text: String, _ extensions: Bool) -> Template? {
+    private static func template(_ name: String, _ text: String, _ syntax: TemplateSyntax) -> Template? {
         let bytes = Array(text.utf8)
         var seen: Set<String> = []
-        let placeholders = RuleEngine.Template.compile(text, extensions: extensions).placeholders
+        let placeholders = syntax.compile(text).placeholders
             .sorted { $0.span.lowerBound < $1.span.lowerBound }
             .map { String(decoding: bytes[$0.span], as: UTF8.self) }.filter { seen.insert($0).inserted }
         return placeholders.isEmpty ? nil : Template(name: name, text: text, placeholders: placeholders)

@@ -264,8 +264,8 @@ package struct RuleFileLoader {
         let action = ActionDefinition(
             sinkType: type,
             configuration: SinkConfiguration(
-                name: object.name, values: values, connector: connector?.values, extensions: object.extensions,
-                secrets: secrets),
+                name: object.name, values: values, connector: connector?.values,
+                syntax: TemplateSyntax(extensions: object.extensions, names: type.placeholderNames), secrets: secrets),
             connector: connector, owner: object.owner, deadLetterTargets: targets,
             isEnabled: values[DeliveryFields.enable] && hasConnector,
             origin: DefinitionOrigin(object.key),
@@ -284,7 +284,8 @@ package struct RuleFileLoader {
             result.broken[object.id] = [problem]
             return
         }
-        let found = type.problems(action.configuration)
+        let unfilled = UnfilledPlaceholderCheck.problems(action)
+        let found = unfilled.isEmpty ? type.problems(action.configuration) : unfilled
         guard !found.hasErrors else {
             problems += found
             return result.broken[object.id] = found.filter { $0.severity == .error }

@@ -11,19 +11,22 @@ package struct SinkConfiguration: Sendable {
     package let values: ConfigValues
     /// Present if and only if the action has a ``SinkType/connectorReference(in:)``.
     package let connector: ConfigValues?
-    /// Whether its templates may use what EMQX does not know.
-    package let extensions: Bool
+    package let syntax: TemplateSyntax
     /// What variables and files brought into the rule files.
     package let secrets: SecretValues
 
-    package init(name: String, values: ConfigValues, connector: ConfigValues?, extensions: Bool, secrets: SecretValues)
-    {
+    package init(
+        name: String, values: ConfigValues, connector: ConfigValues?, syntax: TemplateSyntax, secrets: SecretValues
+    ) {
         self.name = name
         self.values = values
         self.connector = connector
-        self.extensions = extensions
+        self.syntax = syntax
         self.secrets = secrets
     }
+
+    /// Whether its templates may use what EMQX does not know.
+    package var extensions: Bool { syntax.extensions }
 
     /// For types that have a connector.
     var requiredConnector: ConfigValues {
@@ -134,6 +137,8 @@ package protocol SinkType: Sendable {
     var conditions: [(key: String, columns: Set<String>)] { get }
     /// The `parameters` of an action with which a connector alone is probed; nil if the type cannot be probed.
     var probeParameters: [String: String]? { get }
+    /// The names that its placeholders may have.
+    var placeholderNames: TemplateSyntax.Names { get }
 
     /// Nil if the action, as it is written, names none.
     func connectorReference(in action: YAMLNode) -> ConnectorReference?
@@ -168,6 +173,7 @@ extension SinkType {
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
     package var probeParameters: [String: String]? { nil }
+    package var placeholderNames: TemplateSyntax.Names { .narrow }
     package func connectorReference(in action: YAMLNode) -> ConnectorReference? {
         guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
         return ConnectorReference(type: name, node: node, isEssential: true)

@@ -54,7 +54,7 @@ package enum TemplateMask {
         }
         guard (connector == nil) == (action.connector == nil) else { return nil }
         return SinkConfiguration(
-            name: action.name, values: values, connector: connector, extensions: action.extensions,
+            name: action.name, values: values, connector: connector, syntax: action.syntax,
             secrets: action.secrets)
     }
 

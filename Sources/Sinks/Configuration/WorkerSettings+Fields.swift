@@ -13,7 +13,7 @@ extension WorkerSettings {
         setDefaultBuffer(isStored ? 1 << 30 : 256 << 20, environment)
         keepsExpiredRows = environment.hasStore
         readResourceOptions(action.values)
-        readScheduling(action.values, extensions: action.extensions)
+        readScheduling(action.values, syntax: action.syntax)
         readBufferAndBatch(action.values, environment)
     }
 
@@ -45,14 +45,14 @@ extension WorkerSettings {
     }
 
     /// `order`, `rate_limit`, `retry` and `circuit_breaker`.
-    mutating func readScheduling(_ values: ConfigValues, extensions: Bool) {
+    mutating func readScheduling(_ values: ConfigValues, syntax: TemplateSyntax) {
         order =
             switch values[DeliveryFields.order] {
             case .none: .none
             case .client: .client
             case .topic: .topic
             case .total: .total
-            case .key: .key(Template.compile(values[DeliveryFields.orderKey] ?? "", extensions: extensions))
+            case .key: .key(syntax.compile(values[DeliveryFields.orderKey] ?? ""))
             }
         orderKey = values[DeliveryFields.orderKey] ?? ""
         rateLimit = values[DeliveryFields.rateLimit].finite

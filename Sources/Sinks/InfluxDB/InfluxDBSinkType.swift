@@ -10,6 +10,7 @@ struct InfluxDBSinkType: SinkType {
 
     let name = "influxdb"
     let label = SinkLabel("InfluxDB", "Writes each row as points in line protocol.")
+    let placeholderNames = TemplateSyntax.Names.wide
     var connectorFields: FieldSet? { Connector.all }
     var actionFields: FieldSet { Action.all }
     let probeParameters: [String: String]? = ["write_syntax": "probe value=1"]
@@ -78,6 +79,6 @@ struct InfluxDBSinkType: SinkType {
     private func lines(_ action: SinkConfiguration) throws(WriteSyntax.Mistake) -> WriteTemplate {
         let parameters = action.values[Action.parameters]
         return try WriteTemplate(
-            parameters[Action.writeSyntax], parameters[Action.precision], extensions: action.extensions)
+            parameters[Action.writeSyntax], parameters[Action.precision], syntax: action.syntax)
     }
 }

@@ -15,7 +15,7 @@ struct LinePlaceholder: BitwiseCopyable {
     fileprivate let typedDefault: Value?
 
     init(_ written: String, _ storage: LineStorage) {
-        let template = Template.compile(written, extensions: storage.extensions, missing: .empty)
+        let template = storage.syntax.compile(written, missing: .empty)
         guard let placeholder = template.placeholders.first else { preconditionFailure("The text is a placeholder.") }
         self.template = storage.keep(template)
         nameBytes = storage.keep(

@@ -5,12 +5,11 @@ import RuleEngine
 ///
 /// `@unchecked Sendable`: only ``WriteTemplate``'s initializer changes it.
 final class LineStorage: @unchecked Sendable {
-    /// See ``SinkConfiguration/extensions``.
-    let extensions: Bool
+    let syntax: TemplateSyntax
     private var blocks: [UnsafeRawBufferPointer] = []
     private var templates: [Template] = []
 
-    init(extensions: Bool) { self.extensions = extensions }
+    init(syntax: TemplateSyntax) { self.syntax = syntax }
 
     deinit { for block in blocks { block.deallocate() } }
 

@@ -53,8 +53,8 @@ struct WriteSyntax {
     private var position = 0
 
     /// - Returns: at least one line.
-    static func parse(_ text: String, extensions: Bool) throws(Mistake) -> [Line] {
-        let spans = Template.compile(text, extensions: extensions).placeholders.map { ($0.span.lowerBound, $0.span) }
+    static func parse(_ text: String, syntax: TemplateSyntax) throws(Mistake) -> [Line] {
+        let spans = syntax.compile(text).placeholders.map { ($0.span.lowerBound, $0.span) }
         var parser = WriteSyntax(
             bytes: Array(text.utf8), placeholders: Dictionary(uniqueKeysWithValues: spans))
         var lines: [Line] = []
@@ -98,7 +98,7 @@ struct WriteSyntax {
         var text = Text(span: position..<position)
         while !isAtLineEnd, !isAt(separators) {
             if isAt("\\"), isAt(separators, offset: 1) { position += 1 }
-            try takePiece(into: &text)
+            takePiece(into: &text)
         }
         guard !text.pieces.isEmpty else { throw expected(name) }
         return text
@@ -116,14 +116,14 @@ struct WriteSyntax {
                 }
                 position += 1
             }
-            try takePiece(into: &text)
+            takePiece(into: &text)
         }
         text.span = start.lowerBound..<position
         return text
     }
 
     /// Takes a placeholder or one byte.
-    private mutating func takePiece(into text: inout Text) throws(Mistake) {
+    private mutating func takePiece(into text: inout Text) {
         defer { text.span = text.span.lowerBound..<position }
         if let span = placeholders[position] {
             let written = String(decoding: bytes[span], as: UTF8.self)
@@ -131,13 +131,6 @@ struct WriteSyntax {
             return position = span.upperBound
         }
         let isDollar = bytes[position...].starts(with: "${$}".utf8)
-        guard isDollar || !bytes[position...].starts(with: "${".utf8) else {
-            throw Mistake(
-                "this is not a placeholder",
-                hint:
-                    "a path has letters, digits, \"_\" and \".\"; select other keys under an alias, or write ${$} for \"$\"",
-                at: position..<position + 2)
-        }
         var literal: [UInt8] = []
         if case .literal(let earlier) = text.pieces.last {
             literal = earlier

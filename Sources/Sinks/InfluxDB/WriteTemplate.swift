@@ -12,10 +12,10 @@ final class WriteTemplate: @unchecked Sendable {
     private let storage: LineStorage
     private let points: UnsafeBufferPointer<PointTemplate>
 
-    init(_ text: String, _ precision: TimePrecision, extensions: Bool) throws(WriteSyntax.Mistake) {
-        let storage = LineStorage(extensions: extensions)
+    init(_ text: String, _ precision: TimePrecision, syntax: TemplateSyntax) throws(WriteSyntax.Mistake) {
+        let storage = LineStorage(syntax: syntax)
         self.storage = storage
-        let lines = try WriteSyntax.parse(text, extensions: extensions)
+        let lines = try WriteSyntax.parse(text, syntax: syntax)
         points = storage.keep(
             try lines.map { line throws(WriteSyntax.Mistake) in try PointTemplate(line, precision, storage) })
         let fields = points.flatMap(\.fields)

@@ -9,6 +9,7 @@ struct MySQLSinkType: SinkType {
 
     let name = "mysql"
     let label = SinkLabel("MySQL", "Runs an SQL statement for each row, in MySQL or MariaDB.")
+    let placeholderNames = TemplateSyntax.Names.wide
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }
     let probeParameters: [String: String]? = ["sql": "SELECT 1"]
@@ -71,7 +72,7 @@ struct MySQLSinkType: SinkType {
     private func sqlNode(_ action: SinkConfiguration) -> YAMLNode? { action.values[Fields.parameters].node(Fields.sql) }
 
     private func statement(_ action: SinkConfiguration) throws(SQLMistake) -> MySQLTemplate {
-        try MySQLTemplate(sql(action), extensions: action.extensions)
+        try MySQLTemplate(sql(action), syntax: action.syntax)
     }
 }
 

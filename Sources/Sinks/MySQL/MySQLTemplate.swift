@@ -12,9 +12,9 @@ struct MySQLTemplate: Sendable {
     let shape: MySQLShape
     private(set) var parameters: [SQLRenderer.Source] = []
 
-    init(_ template: String, extensions: Bool) throws(SQLMistake) {
+    init(_ template: String, syntax: TemplateSyntax) throws(SQLMistake) {
         var scanner = SQLScanner(
-            template, extensions: extensions, severalStatementsHint: "call a procedure, or write two actions",
+            template, syntax: syntax, severalStatementsHint: "call a procedure, or write two actions",
             token: Self.token)
         var output: [UInt8] = []
         var tokens: [MySQLShape.Token] = []

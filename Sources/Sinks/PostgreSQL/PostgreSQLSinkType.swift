@@ -22,7 +22,7 @@ struct PostgreSQLSinkType: SinkType {
 
     func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
         SQLMistake.problems(in: action.values[Fields.parameters].node(Fields.sql)) { () throws(SQLMistake) in
-            let statement = try SQLTemplate(sql(action), extensions: action.extensions)
+            let statement = try SQLTemplate(sql(action), syntax: action.syntax)
             return .timeOfWriting(
                 at: statement.tokens.insertedTime, of: sql(action), parameters: statement.parameters,
                 hint:
@@ -67,7 +67,7 @@ struct PostgreSQLSinkType: SinkType {
             hosts: connector[Fields.server], database: connector[Fields.database], username: connector[Fields.username],
             password: connector[Fields.password], tls: ClientTLSSettings(connector: connector))
         let statement: SQLTemplate
-        do { statement = try SQLTemplate(sql(action), extensions: action.extensions) } catch {
+        do { statement = try SQLTemplate(sql(action), syntax: action.syntax) } catch {
             throw SinkFailure(error.message)
         }
         let renderer = try SQLRenderer(

@@ -8,9 +8,9 @@ struct SQLTemplate {
     /// The placeholders as they are written.
     private(set) var parameters: [String] = []
 
-    init(_ template: String, extensions: Bool) throws(SQLMistake) {
+    init(_ template: String, syntax: TemplateSyntax) throws(SQLMistake) {
         var scanner = SQLScanner(
-            template, extensions: extensions, severalStatementsHint: "join them with WITH, or write two actions",
+            template, syntax: syntax, severalStatementsHint: "join them with WITH, or write two actions",
             token: Self.token)
         var output: [UInt8] = []
         var found: [SQLTokens.Token] = []

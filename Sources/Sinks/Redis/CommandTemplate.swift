@@ -30,9 +30,9 @@ struct CommandTemplate: Sendable {
     /// Whether an error about a number may be one about the key's value.
     var readsStoredNumber: Bool { name.hasPrefix("INCR") || name.hasPrefix("DECR") }
 
-    init(_ items: [String], extensions: Bool) {
+    init(_ items: [String], syntax: TemplateSyntax) {
         let name = items[0].uppercased()
-        let templates = items.map { Template.compile($0, extensions: extensions) }
+        let templates = items.map { syntax.compile($0) }
         let literalCount = templates.prefix { $0.constant != nil }.count
         let isScript = Self.scripts.contains(name)
         let hasSuffix = ["STORE", "MOVE", "MERGE", "MSET"].contains(where: name.hasSuffix)

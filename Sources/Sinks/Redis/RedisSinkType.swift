@@ -9,6 +9,7 @@ struct RedisSinkType: SinkType {
 
     let name = "redis"
     let label = SinkLabel("Redis", "Runs a command for each row.")
+    let placeholderNames = TemplateSyntax.Names.wide
     var connectorFields: FieldSet? { Fields.connector }
     var actionFields: FieldSet { Fields.action }
     let probeParameters: [String: String]? = ["command_template": "PING"]
@@ -94,7 +95,7 @@ struct RedisSinkType: SinkType {
     }
 
     private func command(_ action: SinkConfiguration) -> CommandTemplate {
-        CommandTemplate(action.values[Fields.parameters][Fields.command], extensions: action.extensions)
+        CommandTemplate(action.values[Fields.parameters][Fields.command], syntax: action.syntax)
     }
 }
 

@@ -51,7 +51,7 @@ final class SQLRenderer: RecordRenderer {
             guard let placeholder = template.placeholders.first, placeholder.kind == .value,
                 placeholder.span.count == source.text.utf8.count
             else { return Parameter(template: template, value: nil, isQuoted: source.isQuoted) }
-            let bare = Template.compile("${\(placeholder.path.joined(separator: "."))}")
+            let bare = templates.syntax.compile("${\(placeholder.path.joined(separator: "."))}")
             let hasBooleanDefault = [":-true}", ":-false}"].contains { source.text.drop { $0 != ":" } == $0 }
             return Parameter(
                 template: template, value: template.isSingleValue ? template : placeholder.hasDefault ? nil : bare,

@@ -25,12 +25,12 @@ struct SQLScanner {
 
     /// - Parameter token: reads the token that begins at a position. A comment is a space.
     init(
-        _ template: String, extensions: Bool, severalStatementsHint: String,
+        _ template: String, syntax: TemplateSyntax, severalStatementsHint: String,
         token: @escaping ([UInt8], _ start: Int) -> (Kind, end: Int)
     ) {
         text = Array(template.utf8)
         placeholders =
-            Template.compile(template, extensions: extensions).placeholders.map(\.span)
+            syntax.compile(template).placeholders.map(\.span)
             .sorted { $0.lowerBound < $1.lowerBound }[...]
         self.severalStatementsHint = severalStatementsHint
         self.token = token

@@ -7,7 +7,7 @@ import RuleEngine
 /// Compiles an action's templates, and collects what its renderer has to tell of them.
 struct RecordTemplates: Sendable {
     private(set) var placeholders: [Template.Placeholder] = []
-    let extensions: Bool
+    let syntax: TemplateSyntax
     /// As the action's `templates` says.
     let policy: MissingPolicy
     private let secrets: SecretValues
@@ -15,7 +15,7 @@ struct RecordTemplates: Sendable {
     private let lazyMask = LazyMask()
 
     init(_ action: SinkConfiguration, password: SecretString?) {
-        extensions = action.extensions
+        syntax = action.syntax
         policy = action.values[DeliveryFields.templates]
         secrets = action.secrets
         self.password = password
@@ -30,7 +30,7 @@ struct RecordTemplates: Sendable {
         -> Template
     {
         let missing = isOptional ? .empty : policy == .compat ? compat : policy
-        let template = Template.compile(text, extensions: extensions, missing: missing)
+        let template = syntax.compile(text, missing: missing)
         try add(template.placeholders)
         return template
     }
@@ -40,7 +40,7 @@ struct RecordTemplates: Sendable {
         guard let node, node.text != "${.}" else { return .row }
         if let text = node.text { return .text(try compile(text)) }
         let template: TypedJSONTemplate
-        do { template = try .compile(JSONTemplateNode(node), extensions: extensions, missing: policy) } catch {
+        do { template = try .compile(JSONTemplateNode(node), extensions: syntax.extensions, missing: policy) } catch {
             throw SinkFailure("the payload cannot be encoded as JSON: \(error)")
         }
         try add(template.placeholders)

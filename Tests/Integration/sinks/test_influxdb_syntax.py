@@ -20,7 +20,7 @@ MISTAKES = {
     "m f=1 ‸${timestamp}000000": "one integer or one placeholder",
     "m f=1 1 ‸2": "the end of the line",
     "m f=1 ‸99999999999999999": "check precision",
-    "m f=‸${payload.a-b}": "not a placeholder",
+    "m f=‸${payload.a[1]}": "not a placeholder",
     "m f=‸1.5i": "has a fraction",
     "m f=‸-1u": "beyond the range",
     "m f=1,‸f=2": "field key twice",
