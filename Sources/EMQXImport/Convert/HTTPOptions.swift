@@ -40,6 +40,7 @@ enum HTTPOptions {
     static func simplify(_ source: inout Setting, by fields: FieldSet, of kind: ChainKind, _ draft: Draft) {
         let type = (source["backend"] ?? source["type"])?.text ?? ""
         guard !DatabaseOptions.isDatabase(entry: fields) else {
+            Version4Query.check(source, isSource: kind == .authorization, draft)
             return DatabaseOptions.simplify(entry: &source, by: fields, type: type, draft)
         }
         for key in ["url", "headers", "body"] where type == "http" {

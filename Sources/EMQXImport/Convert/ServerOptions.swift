@@ -46,6 +46,11 @@ enum ServerOptions {
             if parameters.take("undefined_vars_as_null")?.isTrue != true, Int(batchSize?.text ?? "") ?? 1 > 1 {
                 draft.changes.append("A missing value is NULL. EMQX's batches store the text 'undefined'.")
             }
+            if parameters["sql"]?.text.contains(/(?i)\b(?:insert|update)\s+(?:\w+_priority\s+)?ignore\b/) == true {
+                draft.changes.append(
+                    "IGNORE skips duplicates, but a value that does not fit its column makes a dead letter. "
+                        + "With EMQX, the server adjusts the value and stores the row.")
+            }
         // EMQX copies it from the connector.
         case "redis": parameters["redis_type"] = nil
         case "kafka_producer":

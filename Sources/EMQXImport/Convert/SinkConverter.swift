@@ -71,7 +71,11 @@ final class SinkConverter {
             name.text != "auto",
             address?.text.split(whereSeparator: "/:".contains).prefix(2).contains(name.text[...]) != true
         {
-            draft.omit("ssl.server_name_indication", "The host is sent as the server's name.", at: name.place)
+            let reason =
+                type.name == "mysql"
+                ? "No server name is sent, and a verified certificate must name the host."
+                : "The host is sent as the server's name."
+            draft.omit("ssl.server_name_indication", reason, at: name.place)
         }
         // EMQX's default, in place of which Sluice adapts its concurrency.
         if source["pool_size"]?.text == "8" { source["pool_size"] = nil }

@@ -92,7 +92,11 @@ struct EMQXInput {
                 accessLists.append(source)
                 continue
             }
-            for document in try HOCONParser.parse(source, budget: budget, environment: environment) {
+            let documents: [Setting]
+            do { documents = try HOCONParser.parse(source, budget: budget, environment: environment) } catch {
+                throw Version4File.failure(of: source) ?? error
+            }
+            for document in documents {
                 if RESTDocument.isOne(document) {
                     rest.add(document, file: file)
                 } else {
