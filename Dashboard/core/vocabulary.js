@@ -76,6 +76,7 @@ export function reason(code) {
       use_another_server: t("sent to another node"),
       bad_username_or_password: t("wrong user name or password"),
       not_authorized: t("not authorized"),
+      authorization_unavailable: t("an authorization source failed"),
       client_identifier_not_valid: t("invalid client id"),
       banned: t("the client is banned"),
       deny: t("denied by authorization"),

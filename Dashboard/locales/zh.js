@@ -112,6 +112,7 @@ export default {
   "An archive records messages, connections and drops from its creation, so that you can find a fault later.":
     "消息归档会记录此后的消息、连接和丢弃事件，便于日后排查故障。",
   "An authenticator is unavailable": "认证器不可用",
+  "an authorization source failed": "授权数据源故障",
   "An authorization source is unavailable": "授权数据源不可用",
   "An SQL condition, as after WHERE.": "SQL 条件，写法与 WHERE 之后相同。",
   "and {n} more": "另有 {n} 项",

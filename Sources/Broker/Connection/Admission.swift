@@ -18,6 +18,7 @@ final class Admission {
     private let wills: WillPublisher
     private let retained: RetainedPublisher
     private let review: AccessReview
+    private let resumes: ResumeReview
     private let delivery: Delivery
     private let subscriptions: SubscriptionHandler
     private let rules: RuleStage
@@ -27,8 +28,8 @@ final class Admission {
 
     init(
         refusals: LoginRefusals, router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher,
-        retained: RetainedPublisher, review: AccessReview, delivery: Delivery, subscriptions: SubscriptionHandler,
-        rules: RuleStage, ruleEvents: ClientRuleEvents,
+        retained: RetainedPublisher, review: AccessReview, resumes: ResumeReview, delivery: Delivery,
+        subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
         systemEvents: ClientSystemEvents, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.refusals = refusals
@@ -39,6 +40,7 @@ final class Admission {
         self.wills = wills
         self.retained = retained
         self.review = review
+        self.resumes = resumes
         self.delivery = delivery
         self.subscriptions = subscriptions
         self.rules = rules
@@ -117,6 +119,14 @@ final class Admission {
             if session.connectedAt == 0 { sessions.terminate(session, reason: .sessionEnded) }
             return refuseLogin(connection, isBanned ? .banned : .noCredentials, packet)
         }
+        if isPresent {
+            // The session stays offline during the wait, and may move or end, so it is opened again.
+            let waits = resumes.begin(session, for: connection) { [opener] in
+                opener.open(for: connection, packet: packet)
+            }
+            if waits { return sessions.beginExpiry(of: session) }
+            context.counters.sessionsResumed.add(1)
+        }
         connection.attach(session)
         connection.terms.connectedAt = context.wall
         apply(packet, to: session, from: connection)
@@ -128,7 +138,10 @@ final class Admission {
             return refuse(connection, .quotaExceeded, packet)
         }
         connection.markConnected()
-        if isPresent { review.reviewSubscriptions(of: session) }
+        if isPresent {
+            review.reviewSubscriptions(of: session)
+            resumes.endRevoked(of: connection)
+        }
         session.setOnline(connection.reader.remainder == nil)
         router.advertise(session)
         context.counters.connected.add(1)
@@ -165,7 +178,8 @@ final class Admission {
         connection.detachSession()
         sessions.clientLeft(session)
         rules.forgetProcess(of: session.clientID)
-        review.detectFlapping(session.clientID)
+        // A ban would punish the client for the outage.
+        if reason != Authorizer.failureReason { review.detectFlapping(session.clientID) }
     }
 
     /// Raises the events of a connection that has ended, here or with another node.

@@ -46,6 +46,8 @@ final class Authorizer {
         case asks(Int, AuthorizationChain)
     }
 
+    /// The `reason` of `client.disconnected` for a connection that is closed because a source has failed.
+    static let failureReason = "authorization_unavailable"
     /// External requests for one packet: at a time, and in all.
     private static let maxConcurrentRequests = 64
     private static let maxRequests = 1024
@@ -112,7 +114,7 @@ final class Authorizer {
         return true
     }
 
-    /// - Returns: false if the PUBLISH was denied and answered, or has to wait for an answer.
+    /// - Returns: false if the PUBLISH was refused, which may close the connection, or has to wait for an answer.
     @inline(never)
     func mayPublish(
         _ packet: PublishView, topic: Bytes, hash: UInt64, route: UInt64, session: Session, connection: Connection
@@ -130,15 +132,24 @@ final class Authorizer {
             }
             decisions?.answers.removeAll()
             report(decision, request, session: session, connection: connection)
-            if decision.isAllowed { return true }
+            if !decision.isAllowed { try refuse(packet, isFailure: decision.isFailure, connection) }
+            return decision.isAllowed
         }
+    }
+
+    /// An MQTT 3 acknowledgement cannot refuse. It ends a denied message, but one without a decision has to be sent again, so
+    /// the connection is closed instead. [MQTT3-3.3.5-2] [MQTT3-4.8.0-2]
+    private func refuse(_ packet: PublishView, isFailure: Bool, _ connection: Connection) throws(ProtocolViolation) {
         context.counters.publishesDenied.add(1)
-        if disconnectsOnDenial {
+        if isFailure, !connection.isV5, packet.qos != .atMostOnce {
+            connection.close(reason: Self.failureReason, code: nil)
+        } else if disconnectsOnDenial {
             throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "Not authorized to publish.")
+        } else if isFailure, connection.isV5 {
+            connection.writer.answer(packet, .notAuthorized, because: "Authorization is unavailable. Try again later.")
+        } else {
+            connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
         }
-        // MQTT 3 can only acknowledge it. [MQTT3-3.3.5-2]
-        connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
-        return false
     }
 
     /// - Parameter isValid: whether a filter is worth authorizing.

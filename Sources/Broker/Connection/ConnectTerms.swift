@@ -16,4 +16,6 @@ struct ConnectTerms {
     /// The client's QoS 2 messages that may await their PUBREL.
     var receiveMaximum = 0
     var disconnectProperties = Properties()
+    /// Subscriptions of the resumed session that a remote source has denied, until they are ended; nil if none was asked.
+    var revoked: [Subscription]?
 }

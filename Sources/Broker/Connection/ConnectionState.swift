@@ -5,7 +5,7 @@ enum ConnectionState: UInt8 {
     case authenticating
     /// The client has to answer a challenge with AUTH.
     case awaitingAuth
-    /// The session is moving here from another shard or node. Nothing is read.
+    /// The session is moving here from another shard or node, or its subscriptions are authorized. Nothing is read.
     case awaitingSession
     case connected
     /// The remaining output is written, and then the transport is closed.

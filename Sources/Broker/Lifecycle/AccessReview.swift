@@ -76,14 +76,15 @@ final class AccessReview {
                 chain.decide(client, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
             }
             let ends = if case .decided(let decision) = step { !decision.isAllowed } else { endsUndecided }
-            guard ends else { continue }
-            sessions.end(subscription, of: session)
-            context.lines.log(
-                .notice, "A subscription was removed: the client is no longer authorized.",
-                metadata: [
-                    "client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(subscription.filter.escaped)",
-                ])
+            if ends { revoke(subscription, of: session) }
         }
+    }
+
+    func revoke(_ subscription: Subscription, of session: Session) {
+        sessions.end(subscription, of: session)
+        context.lines.log(
+            .notice, "A subscription was removed: the client is no longer authorized.",
+            metadata: ["client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(subscription.filter.escaped)"])
     }
 
     /// Counts a disconnection, and bans a client that disconnects too often. [EMQX flapping_detect]

@@ -131,9 +131,7 @@ final class SessionOpener: @unchecked Sendable {
 
     private func resume(_ session: Session, for client: any SessionClient) {
         // A session that was never confirmed to a client is new to this one too.
-        let isPresent = session.connectedAt != 0
-        if isPresent { context.counters.sessionsResumed.add(1) }
-        client.enter(session, isPresent: isPresent)
+        client.enter(session, isPresent: session.connectedAt != 0)
     }
 
     // MARK: Moving between shards

@@ -6,11 +6,21 @@ import Topics
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.
 final class WillPublisher {
+    /// A will with what its session was when it became due. The session may move to another shard afterwards.
+    private struct DueWill {
+        let will: Will
+        let session: Session
+        let client: ClientAccess?
+        let connectedAt: Int64
+        /// Monotonic milliseconds.
+        let at: Int64
+    }
+
     let questions: WillQuestions
-    /// The wills on which an authorizer has failed since the stop began.
-    private(set) var undecidedCount = 0
+    let undecided: UndecidedWills
     private let context: ShardContext
     private let access: AccessControl?
+    private let registry: ClientRegistry
     private let topics: SpecialTopics
     private let pipeline: PublishPipeline
     private let retained: RetainedPublisher
@@ -18,17 +28,19 @@ final class WillPublisher {
     private let persistence: (any SessionPersistence)?
 
     init(
-        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, retained: RetainedPublisher,
-        admission: PublishAdmission,
+        access: AccessControl?, registry: ClientRegistry, topics: SpecialTopics, pipeline: PublishPipeline,
+        retained: RetainedPublisher, admission: PublishAdmission,
         scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
+        self.registry = registry
         self.topics = topics
         self.pipeline = pipeline
         self.retained = retained
         self.admission = admission
         questions = WillQuestions(scheduler: scheduler, context: context)
+        undecided = UndecidedWills(questions: questions, context: context)
         self.persistence = persistence
     }
 
@@ -96,31 +108,47 @@ final class WillPublisher {
         }
     }
 
-    /// A will is authorized when it is published, like any PUBLISH.
-    /// - Parameter done: called after the will has been published or denied.
+    /// - Parameter done: called after the will has been published, denied or dropped.
     private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping (StorageEffect) -> Void) {
-        func finish(isAllowed: Bool) {
+        let due = DueWill(
+            will: will, session: session, client: session.access, connectedAt: session.connectedAt, at: context.now)
+        authorize(due) { [self] isAllowed in
             if !isAllowed { context.counters.willsDenied.add(1) }
             done(isAllowed ? publish(will, of: session) : [])
         }
-        let view = will.message.view
+    }
+
+    /// A will is authorized when it is published, like any PUBLISH, and again later if a source fails.
+    /// - Parameter done: not called if the node stops first. A persistent session then keeps the will, for the next start or
+    ///   another node.
+    private func authorize(_ due: DueWill, done: @escaping (_ isAllowed: Bool) -> Void) {
+        let view = due.will.message.view
         let mounted = topics.authorizedTopic(view.topic)
-        let topic = session.access?.unmounted(mounted) ?? mounted
-        guard topics.isOpenToClients(topic) else { return finish(isAllowed: false) }
-        guard let access, access.authorizes, let client = session.access, !client.isSuperuser else {
-            return finish(isAllowed: true)
-        }
+        let topic = due.client?.unmounted(mounted) ?? mounted
+        guard topics.isOpenToClients(topic) else { return done(false) }
+        guard let access, access.authorizes, let client = due.client, !client.isSuperuser else { return done(true) }
         let request = AccessRequest(.publish, topic: topic, qos: view.traits.qos, isRetained: view.traits.isRetained)
         let chain = access.authorizationChain
         switch chain.decide(client, request) {
-        case .decided(let decision): finish(isAllowed: decision.isAllowed)
+        case .decided(let decision): done(decision.isAllowed)
         case .asks(let source):
             questions.ask(source, of: chain, client, AccessQuestion(request)) { [self] isAllowed in
-                guard isAllowed == nil, context.isDraining else { return finish(isAllowed: isAllowed == true) }
-                // A persistent session keeps it, for the next start or another node.
-                undecidedCount += 1
+                if let isAllowed { return done(isAllowed) }
+                undecided.add(
+                    UndecidedWills.Entry(
+                        clientID: due.session.clientID, dueAt: due.at, isObsolete: { self.hasReconnected(since: due) },
+                        retry: { self.authorize(due, done: done) }, drop: { done(false) }))
             }
         }
+    }
+
+    /// Of another node, this is known only if it has taken the session.
+    private func hasReconnected(since due: DueWill) -> Bool {
+        let session = due.session
+        // The owner is tested first, because the other properties belong to the owner's thread.
+        return session.attachedShard != context.index || session.connectedAt != due.connectedAt
+            || session.endReason == .cleanStart || session.endReason == .sessionReplaced
+            || registry.find(session.clientID)?.session.isOnline == true
     }
 
     /// The will's time of receipt and its expiry count from its publication. [MQTT-3.1.3.2.4]

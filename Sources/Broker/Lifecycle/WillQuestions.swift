@@ -22,6 +22,7 @@ final class WillQuestions {
 
     /// The wills on which an authorizer has decided.
     private(set) var decidedCount = 0
+    private(set) var hasLastFailed = false
     private let scheduler: TaskScheduler
     private let context: ShardContext
     private var queue = Deque<Pending>()
@@ -55,6 +56,7 @@ final class WillQuestions {
             let answered = scheduler.callback { [self] (isAllowed: Bool?) in
                 askedCount -= 1
                 if isAllowed != nil { decidedCount += 1 }
+                hasLastFailed = isAllowed == nil
                 next.done(isAllowed)
                 askNext()
             }

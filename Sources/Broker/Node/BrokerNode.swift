@@ -232,7 +232,7 @@ package final class BrokerNode: @unchecked Sendable {
             }
             return total { $0.questions.waitingCount } == 0 || runtime.now - progress.at >= 10_000
         }
-        guard case let count = total({ $0.questions.waitingCount + $0.undecidedCount }), count > 0 else { return }
+        guard case let count = total({ $0.questions.waitingCount + $0.undecided.count }), count > 0 else { return }
         logger.warning(
             "Wills were not published, because their authorization failed or timed out. Persistent sessions keep theirs.",
             metadata: ["count": "\(count)"])

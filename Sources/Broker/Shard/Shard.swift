@@ -37,6 +37,7 @@ final class Shard: @unchecked Sendable {
     let sessions: SessionTable
     let opener: SessionOpener
     let review: AccessReview
+    private let resumes: ResumeReview
     let handlers: PacketHandlers
     let persistence: (any SessionPersistence)?
 
@@ -102,13 +103,13 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, persistence: persistence, context: context)
 
         wills = WillPublisher(
-            access: access, topics: topics, pipeline: pipeline, retained: retained, admission: admission,
-            scheduler: scheduler,
-            persistence: persistence, context: context)
+            access: access, registry: registry, topics: topics, pipeline: pipeline, retained: retained,
+            admission: admission, scheduler: scheduler, persistence: persistence, context: context)
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             persistence: persistence, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
+        resumes = ResumeReview(access: access, review: review, scheduler: scheduler, context: context)
         opener = SessionOpener(
             registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
             outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
@@ -127,7 +128,7 @@ final class Shard: @unchecked Sendable {
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let clientAdmission = Admission(
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, retained: retained,
-            review: review,
+            review: review, resumes: resumes,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
             systemEvents: systemEvents, persistence: persistence, context: context)
         let authenticator = Authenticator(
@@ -258,7 +259,9 @@ final class Shard: @unchecked Sendable {
     func timerTick() {
         context.assertConfined()
         handlers.connections.checkDeadlines()
+        resumes.timerTick()
         sessions.expireDue()
+        wills.undecided.timerTick()
         sessions.passOnSharedBacklogs()
         persistence?.timerTick()
         admission.timerTick()
@@ -308,6 +311,8 @@ final class Shard: @unchecked Sendable {
         output.removeAll()
         handlers.flow.removeAll()
         admission.removeAll()
+        resumes.removeAll()
+        wills.undecided.removeAll()
         scheduler.cancelPostponed()
         mailbox.discard()
         handlers.connections.discardAll()

@@ -1,0 +1,159 @@
+"""Messages, wills and resumed sessions while a remote authorization source fails or changes its answer."""
+
+import threading
+from collections import Counter
+
+import pytest
+
+from support.access import connack
+from support.api import serve_cluster
+from support.mqtt import PUBACK, Will, decode_properties
+from support.waiting import wait_for
+
+ALLOW, DENY, FAIL = 204, (200, {"result": "deny"}), 503
+REASON_STRING = 0x1F
+PERSISTENT = {"clean": False}
+
+
+class Rights:
+    """A source that allows all but the topics in `answers`."""
+
+    def __init__(self, service):
+        self.answers = {}
+        self.service = service(self.answer)
+        source = {"type": "http", "url": self.service.url, "body": {"topic": "${topic}"}, "request_timeout": "30s"}
+        self.config = {"authorization": {"no_match": "deny", "sources": [source]}}
+
+    def answer(self, request):
+        answer = self.answers.get(request["body"]["topic"], ALLOW)
+        return answer() if callable(answer) else answer
+
+    def asked(self, topic):
+        return Counter(request["body"]["topic"] for request in list(self.service.seen))[topic]
+
+
+@pytest.fixture
+def rights(service):
+    return Rights(service)
+
+
+def delivered(subscriber, publisher, *topics):
+    """Those of the topics that reach the subscriber, which must have a subscription to `mark`."""
+    for topic in (*topics, "mark"):
+        publisher.publish(topic, qos=1)
+    return list(iter(lambda: subscriber.message().topic, "mark"))
+
+
+def test_an_mqtt_3_message_without_a_decision_is_not_acknowledged(sluice, client, rights):
+    broker = sluice({**rights.config, "flapping_detect": {"enable": True, "max_count": 2}})
+    watcher = client(broker)
+    watcher.subscribe("t/#")
+    for qos in (1, 2):
+        device = client(broker, f"device{qos}", **PERSISTENT)
+        device.publish("t/cached", qos=qos)
+        rights.answers = {"t/cached": FAIL, "t/new": FAIL, "t/denied": DENY}
+        device.publish("t/new", qos=0)
+        device.publish("t/denied", qos=qos)
+        device.publish("t/cached", qos=qos)
+        for _ in range(3):
+            device.send(device.publish_packet("t/new", b"again", qos, identifier=9))
+            device.wait_closed(3)
+            assert not device.replies
+            device = client(broker, f"device{qos}", **PERSISTENT)
+        rights.answers = {}
+        device.next_identifier = 8
+        device.publish("t/new", b"again", qos=qos)
+        assert [message.topic for message in watcher.receive(3)] == ["t/cached", "t/cached", "t/new"]
+    watcher.nothing_came("mark")
+
+
+def test_an_mqtt_5_client_can_tell_a_failure_from_a_denial(sluice, client, rights):
+    device = client(sluice(rights.config), version=5)
+    rights.answers = {"failed": FAIL, "denied": DENY}
+    for identifier, topic in enumerate(rights.answers, 1):
+        device.send(device.publish_packet(topic, b"", 1, identifier=identifier))
+    failed, denied = device.reply(PUBACK, 1), device.reply(PUBACK, 2)
+    assert (failed[0], denied) == (0x87, b"\x87")
+    assert len(failed) > 1 and "Try again" in decode_properties(failed, 1)[0][REASON_STRING]
+
+
+def test_a_will_waits_for_the_source_unless_its_client_returns(sluice, client, rights):
+    broker = sluice(rights.config)
+    watcher = client(broker)
+    watcher.subscribe("will/#")
+    names = ["stuck", "clean", "persistent", "denied", "back-clean", "back-persistent"]
+    rights.answers = {f"will/{name}": FAIL for name in names}
+    for name in names:
+        client(broker, name, clean="persistent" not in name, will=Will(f"will/{name}", qos=1)).close()
+        wait_for(lambda name=name: rights.asked(f"will/{name}"))
+    client(broker, "back-clean")
+    client(broker, "back-persistent", **PERSISTENT).disconnect()
+
+    def dropped():
+        return broker.ask("broker metrics")["messages.will.denied"]
+
+    wait_for(lambda: dropped() >= 2)
+    rights.answers = {"will/stuck": FAIL, "will/denied": DENY}
+    assert {message.topic for message in watcher.receive(2, 10)} == {"will/clean", "will/persistent"}
+    wait_for(lambda: dropped() == 3)
+    watcher.nothing_came("mark")
+    broker.terminate()
+    assert "Wills were not published" in broker.output
+
+
+def test_a_resumed_session_loses_denied_subscriptions_and_keeps_undecided_ones(sluice, client, rights):
+    broker = sluice(rights.config)
+    topics = [f"t/{number}" for number in range(20)]
+    device = client(broker, "device", **PERSISTENT)
+    device.subscribe("mark", "$share/g/shared", *topics, qos=1)
+    device.disconnect()
+    rights.answers = dict.fromkeys(["mark", "shared", *topics], FAIL)
+    device = client(broker, "device", **PERSISTENT)
+    rights.answers = {}
+    publisher = client(broker)
+    assert delivered(device, publisher, *topics) == topics
+
+    # A takeover.
+    rights.answers = dict.fromkeys(["shared", *topics[2:]], DENY)
+    device.ping()
+    device = client(broker, "device", **PERSISTENT)
+    rights.answers = {}
+    assert device.session_present
+    assert delivered(device, publisher, "shared", *topics) == topics[:2]
+    assert broker.ask("broker metrics")["session.resumed"] == 2
+
+    device.disconnect()
+    broker.terminate()
+    broker.start()
+    rights.answers = {"t/1": DENY}
+    device = client(broker, "device", **PERSISTENT)
+    rights.answers = {}
+    assert delivered(device, client(broker), *topics) == ["t/0"]
+
+
+def test_a_source_that_hangs_does_not_prevent_a_resume_and_its_late_denial_counts(sluice, client, rights):
+    broker = sluice(rights.config)
+    device = client(broker, "device", **PERSISTENT)
+    device.subscribe("mark", "t", qos=1)
+    device.disconnect()
+    released = threading.Event()
+    rights.answers = {"t": lambda: released.wait(20) and DENY}
+    # It closes while it waits.
+    with client(broker, "device", connect=False) as impatient:
+        impatient.send(impatient.connect_packet(clean=False))
+        wait_for(lambda: rights.asked("t") == 2, 5, "the question about the subscription")
+    device = client(broker, "device", timeout=10, **PERSISTENT)
+    assert device.session_present and connack(broker.port) == 0
+    released.set()
+    broker.wait_for_output("A subscription was removed")
+    rights.answers = {}
+    assert delivered(device, client(broker), "t") == []
+
+
+def test_a_session_that_is_resumed_on_another_node_loses_a_denied_subscription(cluster, client, rights):
+    nodes = serve_cluster(cluster, rights.config)
+    client(nodes[0], "device", **PERSISTENT).subscribe("mark", "kept", "denied", qos=1)
+    rights.answers = {"denied": DENY}
+    device = client(nodes[1], "device", **PERSISTENT)
+    rights.answers = {}
+    assert delivered(device, client(nodes[2]), "denied", "kept") == ["kept"]
