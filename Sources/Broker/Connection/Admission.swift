@@ -124,7 +124,7 @@ final class Admission {
             let waits = resumes.begin(session, for: connection) { [opener] in
                 opener.open(for: connection, packet: packet)
             }
-            if waits { return sessions.beginExpiry(of: session) }
+            if waits { return sessions.beginExpiry(of: session, notWithin: ResumeReview.sessionHold) }
             context.counters.sessionsResumed.add(1)
         }
         connection.attach(session)

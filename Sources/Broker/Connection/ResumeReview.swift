@@ -39,6 +39,8 @@ final class ResumeReview {
     private static let maxConcurrentRequests = 8
     /// Milliseconds.
     private static let maxWait: Int64 = 2000
+    /// Milliseconds for which the session has to last. The wait ends with a timer tick, which may be late.
+    static let sessionHold = 2 * maxWait
 
     private let context: ShardContext
     private let access: AccessControl?

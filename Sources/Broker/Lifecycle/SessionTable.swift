@@ -119,6 +119,16 @@ final class SessionTable {
         offlineMembers.add(session)
     }
 
+    /// The same while a CONNECT waits for the session: it does not expire or publish its will in those milliseconds.
+    /// [MQTT-3.1.3-9]
+    func beginExpiry(of session: Session, notWithin wait: Int64) {
+        // A deadline that turns out to be early is scheduled again.
+        beginExpiry(of: session)
+        let earliest = context.now + wait
+        session.expiresAt = max(session.expiresAt, earliest)
+        session.willAt = session.willAt.map { max($0, earliest) }
+    }
+
     /// Continues the intervals of a session that the log has granted, from when its client left. A clock that was set never
     /// makes them longer than they are.
     /// - Parameter isAwaited: its client is about to resume it, which applies the deadlines.

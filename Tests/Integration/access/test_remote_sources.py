@@ -11,7 +11,7 @@ from support.mqtt import PUBACK, Will, decode_properties
 from support.waiting import wait_for
 
 ALLOW, DENY, FAIL = 204, (200, {"result": "deny"}), 503
-REASON_STRING = 0x1F
+SESSION_EXPIRY, WILL_DELAY, REASON_STRING = 0x11, 0x18, 0x1F
 PERSISTENT = {"clean": False}
 
 
@@ -148,6 +148,20 @@ def test_a_source_that_hangs_does_not_prevent_a_resume_and_its_late_denial_count
     broker.wait_for_output("A subscription was removed")
     rights.answers = {}
     assert delivered(device, client(broker), "t") == []
+
+
+def test_a_session_does_not_expire_or_publish_its_will_while_its_connect_waits(sluice, client, rights):
+    broker = sluice(rights.config)
+    watcher = client(broker)
+    watcher.subscribe("will")
+    brief = {"version": 5, "properties": {SESSION_EXPIRY: 1}, **PERSISTENT}
+    client(broker, "device", will=Will("will", properties={WILL_DELAY: 1}), **brief).subscribe("t", qos=1)
+    released = threading.Event()
+    rights.answers = {"t": lambda: released.wait(20) and ALLOW}
+    device = client(broker, "device", timeout=10, **brief)
+    released.set()
+    assert device.session_present
+    watcher.nothing_came("mark")
 
 
 def test_a_session_that_is_resumed_on_another_node_loses_a_denied_subscription(cluster, client, rights):
