@@ -589,6 +589,7 @@ interface AccessDecision {
   subject: string | null;
   rule_number: number | null;
   rule: Definition | null;
+  error?: string;
   from_session: boolean;
   username: string | null;
 }

@@ -23,6 +23,7 @@ function kinds() {
     ["rows_refused", "bad", t("A receiver refuses every row")],
     ["node_down", "warning", t("A node is down")],
     ["node_unfit", "warning", t("A node has a fault")],
+    ["malformed_row", "warning", t("A user or an access rule cannot be read")],
     ["rows_lost", "warning", t("Rows were not delivered")],
     ["rows_unaffected", "warning", t("Many rows have no effect")],
     ["redis_replication", "warning", t("Redis does not replicate rows")],

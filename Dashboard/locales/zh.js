@@ -17,6 +17,7 @@ export default {
   "A device appears here when it connects.": "设备连接后会显示在这里。",
   "A full buffer is pausing publishers": "缓冲区已满，发布者被暂停",
   "A listener refuses every client": "监听器拒绝所有客户端",
+  "A user or an access rule cannot be read": "无法读取某个用户或访问规则",
   "A new connector": "新建连接器",
   "At byte {offset}": "位于第 {offset} 字节",
   Checked: "已检查",

@@ -26,13 +26,15 @@ package final class MySQLConnection {
     }
 
     /// At most 10,000 rows and 4 MiB.
-    /// - Parameter sql: has a `?` for each parameter.
-    package func rows(of sql: String, _ parameters: [[UInt8]], deadline: Int64) throws(MySQLError)
+    /// - Parameter sql: has a `?` for each parameter, of which nil is NULL.
+    package func rows(of sql: String, _ parameters: [[UInt8]?], deadline: Int64) throws(MySQLError)
         -> (columns: [String], rows: [Row])
     {
         try begin(deadline)
         var values = MySQLParameters(capacity: parameters.count)
-        for parameter in parameters { parameter.withUnsafeBytes { values.append(.text($0)) } }
+        for parameter in parameters {
+            if let parameter { parameter.withUnsafeBytes { values.append(.text($0)) } } else { values.append(.null) }
+        }
         let statement = try prepare(sql)
         var result = MySQLResult()
         do {

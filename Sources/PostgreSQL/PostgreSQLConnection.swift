@@ -61,11 +61,11 @@ package final class PostgreSQLConnection {
         try query.check(columns: columns)
     }
 
-    package func rows(of query: PostgreSQLQuery, _ parameters: [[UInt8]], deadline: Int64) throws(PostgreSQLError)
+    package func rows(of query: PostgreSQLQuery, _ parameters: [[UInt8]?], deadline: Int64) throws(PostgreSQLError)
         -> [Row]
     {
         // libpq would cut the value there.
-        guard !parameters.contains(where: { $0.contains(0) }) else {
+        guard !parameters.contains(where: { $0?.contains(0) == true }) else {
             throw PostgreSQLError(.parameter, "a value contains a zero byte")
         }
         try begin(deadline) {

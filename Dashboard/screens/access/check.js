@@ -29,6 +29,7 @@ function decisionView(decision) {
     allowed ? "good" : "bad",
     h("strong", {}, allowed ? t("Allowed") : t("Denied")),
     h("p", {}, reason(decision)),
+    decision.error && h("p", {}, decision.error),
     rule && h("p", {}, ruleText(rule)),
     isSession &&
       h("small", {}, t("Checked with the client's session. Its user: {name}.", { name: username ?? t("None") })),

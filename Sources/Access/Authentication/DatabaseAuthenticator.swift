@@ -35,7 +35,8 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
         self.resources = resources
     }
 
-    var problem: String? { pool.health.current ?? rowAlarm.current }
+    var problem: String? { pool.health.current }
+    var rowProblem: String? { rowAlarm.current }
     var clientCertificateFile: String? { pool.clientCertificateFile }
     func stop() { pool.stop() }
 
@@ -84,9 +85,9 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
     }
 
     private func raiseAlarm(_ cause: String, _ request: AuthenticationRequest) {
+        let place = rowAlarm.place(in: pool.query, request.value)
         rowAlarm.raise(
-            "the row for the client \"\(request.clientID.bounded)\" cannot be read: \(cause.escaped)",
-            for: rowAlarm.request(request.value)
-        )
+            "The user in \(Server.title) for \(place) cannot be read: \(cause.escaped)",
+            for: rowAlarm.request(request.value))
     }
 }

@@ -11,6 +11,8 @@ package struct AccessExplanation: Sendable {
     package private(set) var number: Int?
     /// A built-in rule, as the API shows it.
     package private(set) var rule: JSONValue?
+    /// Why a database's rows could not be read, which denies.
+    package private(set) var error: String?
 
     /// Asks the active sources without counting or caching their decisions. Blocks while a service is asked.
     package init(_ client: ClientAccess, _ question: AccessQuestion, _ access: AccessControl) {
@@ -47,6 +49,8 @@ package struct AccessExplanation: Sendable {
                 subject = match.subject
                 number = match.index + 1
                 rule = SubmittedRule.json(ofStored: match.stored)
+            case (.remote(let authorizer), _) where authorizer.source == decision.source && !decision.isAllowed:
+                error = error ?? authorizer.rowProblem(client, AccessQuestion(request))
             default: continue
             }
         }

@@ -20,6 +20,12 @@ protocol RemoteAuthorizer: ChainMember {
     /// - Parameter done: called once, on any thread, within the source's timeout.
     func authorize(
         _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void)
+    /// The ``ChainMember/rowProblem``, if this question has met it.
+    func rowProblem(_ client: ClientAccess, _ question: AccessQuestion) -> String?
+}
+
+extension RemoteAuthorizer {
+    func rowProblem(_ client: ClientAccess, _ question: AccessQuestion) -> String? { nil }
 }
 
 struct FileSourceOptions: SourceType {

@@ -41,17 +41,16 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         rowAlarm = RowAlarm(options.query)
     }
 
-    var problem: String? { pool.health.current ?? rowAlarm.current }
+    var problem: String? { pool.health.current }
+    var rowProblem: String? { rowAlarm.current }
     var clientCertificateFile: String? { pool.clientCertificateFile }
     func stop() { pool.stop() }
 
     func authorize(
         _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void
     ) {
-        let value = { (placeholder: Template.Placeholder) in client.value(of: placeholder)?.bytes }
-        // Another topic may be decided before the faulty row is read.
-        let request = rowAlarm.request(value, question: question.action.hashValue ^ question.topic.hashValue)
-        pool.query(for: client.peerHost, value) { [self] result in
+        let request = request(client, question)
+        pool.query(for: client.peerHost, client.bytes) { [self] result in
             switch result {
             case .success(let rows): done(opinion(rows, client, question, request))
             case .failure(let error):
@@ -59,6 +58,15 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
                 done(error.concernsValue ? .denies : .fails)
             }
         }
+    }
+
+    func rowProblem(_ client: ClientAccess, _ question: AccessQuestion) -> String? {
+        rowAlarm.reason(for: request(client, question))
+    }
+
+    /// Another topic may be decided before the faulty row is read.
+    private func request(_ client: ClientAccess, _ question: AccessQuestion) -> RowAlarm.Request {
+        rowAlarm.request(client.bytes, question: question.action.hashValue ^ question.topic.hashValue)
     }
 
     private func opinion(
@@ -84,7 +92,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
     {
         var opinion = RemoteOpinion.none
         for row in rows {
-            let rule = try rule(Server.Query.rule(in: row))
+            let rule = try rule(pool.query.rule(in: row))
             guard opinion == .none, question.withRequest({ rule.applies(client, $0) }) else { continue }
             opinion = rule.permission == .allow ? .allows : .denies
             // Rules that only allow have no order, so a malformed one must deny wherever it comes.
@@ -96,12 +104,25 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
     private func rule(_ row: DatabaseRow) throws(AccessRuleError) -> AccessRule {
         var rule: JSONValue = ["match_dollar": .boolean(allowsDollar || row["permission"] != "allow")]
         for name in QueryPurpose.rules.columns { rule[name] = row[name].map(JSONValue.string) }
+        if let topic = row["topic"], let meant = LegacyPlaceholder.replacingLevels(of: topic) {
+            lines.warning(
+                "An access rule in \(Server.title) has a placeholder of EMQX 4; replace it.",
+                metadata: ["topic": "\(topic.bounded)", "replacement": "\(meant.bounded)"])
+            if row["permission"] == "deny" { rule["topic"] = .array([.string(topic), .string(meant)]) }
+        }
         return try AccessRule(SubmittedRule(rule).stored)
     }
 
     private func raiseAlarm(_ cause: String, _ client: ClientAccess, _ request: RowAlarm.Request) {
+        let place = rowAlarm.place(in: pool.query, client.bytes)
         rowAlarm.raise(
-            "a rule for the client \"\(client.clientID.bounded)\" cannot be read: \(cause.prefix(500).description.escaped)",
+            "A rule in \(Server.title) for \(place) cannot be read: \(cause.prefix(500).description.escaped)",
             for: request)
+    }
+}
+
+extension ClientAccess {
+    fileprivate func bytes(of placeholder: Template.Placeholder) -> [UInt8]? {
+        value(of: placeholder)?.bytes
     }
 }

@@ -27,7 +27,8 @@ struct ActiveChains: Sendable {
             links.enumerated().map { index, link in
                 ChainEntryStatus(
                     kind: kind, listener: listener, id: link.id, number: index + 1, counts: link.counts,
-                    problem: link.member?.problem, clientCertificateFile: link.member?.clientCertificateFile)
+                    problem: link.member?.problem, rowProblem: link.member?.rowProblem,
+                    clientCertificateFile: link.member?.clientCertificateFile)
             }
         }
         return statuses(authentication.links, .authentication)

@@ -2,6 +2,8 @@
 protocol ChainMember: Sendable {
     /// Why its service or file could not be used the last time; nil if it could.
     var problem: String? { get }
+    /// A stored row that could not be read lately. It concerns only that row's clients.
+    var rowProblem: String? { get }
     /// The PEM file that it presents to its server.
     var clientCertificateFile: String? { get }
     /// Ends its threads. It may be called twice, and on one of those threads.
@@ -10,6 +12,7 @@ protocol ChainMember: Sendable {
 
 extension ChainMember {
     var problem: String? { nil }
+    var rowProblem: String? { nil }
     var clientCertificateFile: String? { nil }
     func stop() {}
 }
@@ -76,6 +79,7 @@ package struct ChainEntryStatus: Sendable {
     let number: Int
     package let counts: DecisionCounts
     package let problem: String?
+    package let rowProblem: String?
     package let clientCertificateFile: String?
 
     /// The name of its alarm: `authentication:1:jwt`.

@@ -47,13 +47,28 @@ protocol DatabaseQuery: Sendable {
     func validate(on connection: Connection, deadline: Int64) throws(DatabaseError)
     func rows(_ parameters: [[UInt8]], on connection: Connection, deadline: Int64, lines: LogThrottle)
         throws(DatabaseError) -> [DatabaseRow]
+    /// Where an operator finds a client's rows, if not by the values of the query's placeholders.
+    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String?
     /// A row as one with the columns of ``QueryPurpose/rules``.
-    static func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow
+    func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow
 }
 
 extension DatabaseQuery {
     var advice: String? { nil }
-    static func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow { row }
+    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String? { nil }
+    func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow { row }
+}
+
+extension Template.Placeholder {
+    /// A client may send an empty name in place of none. A password may be empty, and a mountpoint is by default.
+    func isLacking(in value: [UInt8]?) -> Bool { self != .password && self != .mountpoint && value?.isEmpty != false }
+
+    /// For a message: `clientid "c", username "u"`, without a password.
+    static func describe(_ values: some Sequence<(Self, [UInt8])>) -> String {
+        let shown = values.filter { $0.0 != .password }
+            .map { "\($0.name) \"\(String(decoding: $1, as: UTF8.self).bounded)\"" }
+        return shown.isEmpty ? "any client" : Set(shown).sorted().joined(separator: ", ")
+    }
 }
 
 /// The values as text by column name, without the nulls.

@@ -37,9 +37,9 @@ final class QueryPool<Server: Database>: Sendable {
     private static var probeInterval: Int64 { 2000 }
 
     let health: SourceHealth
+    let query: Server.Query
     private let lines: LogThrottle
     private let settings: QuerySettings<Server>
-    private let query: Server.Query
     private let hasPassword: Bool
     private let connections: ConnectionPool<Server>
     /// Guards `state` across waits; the mutex only makes it `Sendable`.

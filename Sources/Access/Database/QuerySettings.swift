@@ -22,6 +22,8 @@ struct QueryText: Sendable {
     let purpose: QueryPurpose
     /// Whether names must match byte for byte in a database that would compare them more loosely.
     var comparesExactly = true
+    /// Whether the rows are written as for EMQX 4.
+    var hasLegacyRows = false
 
     var placeholders: Set<Template.Placeholder> { Template.placeholders(in: [text]) }
 

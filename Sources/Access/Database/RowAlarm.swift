@@ -1,7 +1,7 @@
 import Buffers
 import Synchronization
 
-/// The last row that could not be read, as the reason of an entry's alarm. Other clients' rows do not end it: it lasts until
+/// The last row that could not be read, as the reason of an alarm. Other clients' rows do not end it: it lasts until
 /// the same request succeeds, or for a minute. Any thread.
 final class RowAlarm: Sendable {
     /// A hash of the values that a query looks up.
@@ -27,6 +27,13 @@ final class RowAlarm: Sendable {
             if let end = fault?.end, end <= MonotonicClock.milliseconds { fault = nil }
             return fault?.reason
         }
+    }
+
+    func reason(for request: Request) -> String? { fault.withLock { $0?.request == request ? $0?.reason : nil } }
+
+    /// Where an operator finds a client's rows.
+    func place(in query: some DatabaseQuery, _ value: (Template.Placeholder) -> [UInt8]?) -> String {
+        query.place(value) ?? Template.Placeholder.describe(placeholders.map { ($0, value($0) ?? []) })
     }
 
     /// - Parameter question: whatever else decides which rows are read.

@@ -92,19 +92,24 @@ final class Housekeeper: @unchecked Sendable {
         node.access?.flushLines()
     }
 
-    /// One alarm for each service or file that access control cannot reach.
+    /// One alarm for each service or file that access control cannot reach, and for each database with a malformed row.
     private func updateAccessAlarms() {
-        let problems = (node.access?.statuses ?? []).compactMap { entry in
-            entry.problem.map { (source: entry.name, reason: $0) }
+        var active: Set<String> = []
+        for entry in node.access?.statuses ?? [] {
+            func activate(_ name: String, reason: String, message: String) {
+                active.insert(name)
+                node.alarms.activate(
+                    name, details: ["resource_id": .text(entry.name), "reason": .text(reason)], message: message)
+            }
+            if let problem = entry.problem {
+                activate(entry.name, reason: "resource_down", message: "resource down: \(problem)")
+            }
+            if let problem = entry.rowProblem {
+                activate("malformed_row:\(entry.name)", reason: "malformed_row", message: problem)
+            }
         }
-        let sources = Set(problems.map(\.source))
-        for source in accessAlarms.subtracting(sources) { node.alarms.deactivate(source) }
-        for problem in problems {
-            node.alarms.activate(
-                problem.source, details: ["resource_id": .text(problem.source), "reason": .text("resource_down")],
-                message: "resource down: \(problem.reason)")
-        }
-        accessAlarms = sources
+        for name in accessAlarms.subtracting(active) { node.alarms.deactivate(name) }
+        accessAlarms = active
     }
 
     /// One alarm for each listener that refuses all clients because it has no usable authenticator.

@@ -26,6 +26,8 @@ package enum AccessCheck {
         package var source: String
         /// The source's service did not answer, which denies.
         package var failed = false
+        /// Why the client's rows in a database cannot be read, which denies.
+        package var error: String? = nil
         /// For a built-in rule: `clientid`, `username` or `all`, and the name.
         @Nullable package var subjectKind: String? = nil
         @Nullable package var subject: String? = nil
@@ -63,6 +65,7 @@ package enum AccessCheck {
         result.allowed = explanation.decision.isAllowed
         result.source = explanation.decision.source.rawValue
         result.failed = explanation.decision.isFailure
+        result.error = explanation.error
         result.subjectKind = explanation.subject?.kind
         result.subject = explanation.subject?.value
         result.ruleNumber = explanation.number

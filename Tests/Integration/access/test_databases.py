@@ -76,14 +76,24 @@ def test_a_row_that_cannot_be_read_denies_only_its_user(sluice, client, store):
     users, authenticator = store.users([*USERS, ("bob", "no digest", "pepper", False)])
     rules, source = store.rules([("ada", "maybe", "t", None, None)])
     config = {"no_match": "allow", "cache": {"enable": False}, "sources": [source]}
-    node = sluice(config={"authentication": [authenticator], "authorization": config}, env=store.server.environment)
+    config = {"authentication": [authenticator], "authorization": config}
+    node = serve(sluice, config=config, env=store.server.environment)
     ada, slow = (client(node, version=5, username=name, password="pw") for name in ("ada", "slow"))
     assert (login(node, "bob"), suback(ada, "t")) == (BAD_PASSWORD, [NOT_AUTHORIZED])
     assert (login(node, "ada"), suback(slow, "t")) == (0, [0])
     node.wait_for_output(f"A user's row in {store.title} has no password_hash")
     node.wait_for_output(f"An access rule in {store.title} is malformed")
     wait_for(lambda: len(alarms(node)) == 2)
-    assert "password_hash_algorithm sha256" in alarm_text(node) and "must be publish" in alarm_text(node)
+    text = alarm_text(node)
+    assert "password_hash_algorithm sha256" in text and "must be publish" in text
+    places = [f'key "{users}:bob"', f'key "{rules}:ada"'] if store.type == "redis" else ['name "bob"', 'name "ada"']
+    assert all(place in text for place in places), text
+    assert "resource down" not in text and all(name.startswith("malformed_row:auth") for name in alarms(node))
+    for path in (f"authentication/password_based:{store.type}", f"authorization/sources/{store.type}"):
+        assert node.api.get(f"{path}/status")["status"] == "connected"
+    question = {"clientid": "c", "username": "ada", "action": "subscribe", "topic": "t"}
+    assert "must be publish" in node.api.post("authorization/check", question)["error"]
+    assert "error" not in node.api.post("authorization/check", {**question, "username": "slow"})
     store.repair_user(users, "bob")
     store.repair_rule(rules, "ada", "t")
     assert (login(node, "bob"), suback(ada, "t")) == (0, [0])
@@ -96,7 +106,7 @@ def test_only_the_same_lookup_ends_the_alarm_about_a_row(sluice, store):
     entry[key] = entry[key].replace("${username}", "${clientid}")
     node = serve(sluice, config={"authentication": [entry]}, env=store.server.environment)
     assert [login(node, "fleet", client_id=name) for name in ("bob", "ada", "eve")] == [BAD_PASSWORD, 0, BAD_PASSWORD]
-    assert node.api.get(f"authentication/password_based:{store.type}/status")["status"] != "connected"
+    wait_for(lambda: 'bob" cannot be read' in alarm_text(node))
 
 
 def test_an_outage_denies_with_an_alarm_that_ends_by_itself(sluice, client, store):

@@ -95,6 +95,25 @@ def test_other_comparisons_follow_the_collation_with_a_warning(node, store):
     node.wait_for_output(r"compare it as column = \$\{username\}.*may grant more than intended")
 
 
+def test_a_name_that_is_only_copied_into_the_result_gets_no_warning(sluice, client, store):
+    select = "SELECT 'allow' permission, 'all' action,"
+    node = serve(sluice)
+    for topic in ("CONCAT('x/', ${clientid}, '/#') topic", "REPLACE(CONCAT('x/', '%c'), '%c', ${clientid}) AS topic"):
+        node.api.post("authorization/sources", store.source(query=f"{select} {topic}", password=PASSWORD), 204)
+        assert node.api.post("authorization/check", {"clientid": "c", "action": "publish", "topic": "x/c"})["allowed"]
+        node.api.request("DELETE", "authorization/sources/mysql")
+    query = f"{select} IF(CONCAT('a', ${{username}}) = 'ab', 'x', 'y') topic"
+    node.api.post("authorization/sources", store.source(query=query, password=PASSWORD), 204)
+    node.wait_for_output(r"column = \$\{username\}.*may grant more than intended")
+    assert "column = ${clientid}" not in node.output
+
+
+def test_a_percent_sign_in_a_format_or_a_pattern_is_no_placeholder(node):
+    for condition in ["DATE_FORMAT(DATE('2020-03-01'), '%c') = 3", "'an admin' LIKE '%admin%' /* '%u' */"]:
+        node.use(f"SELECT 'pw' AS password FROM DUAL WHERE {condition}")
+        assert accepted(node, "ada") == ["ada"]
+
+
 def test_exact_names_never_lift_a_restriction(node, sluice, client, store):
     users = store.table("name varchar(50), password text", [("alice", "pw"), ("bob", "pw")])
     blocked = store.table("name varchar(50)", [("BOB",)])
@@ -146,7 +165,8 @@ def test_a_limit_does_not_hide_the_row_with_the_exact_name(node, store):
 def test_a_procedure_raises_no_alarm_and_a_value_that_it_cannot_take_is_unknown(node, store):
     name = new_name("p")
     store.server.sql(f"""
-        CREATE PROCEDURE {name}_text(n varchar(50) CHARACTER SET latin1) SELECT 'pw' AS password FROM DUAL WHERE n = 'ada';
+        CREATE PROCEDURE {name}_text(n varchar(50) CHARACTER SET latin1)
+            SELECT 'pw' AS password FROM DUAL WHERE n = 'ada';
         CREATE PROCEDURE {name}_number(n int) SELECT 'pw' AS password FROM DUAL WHERE n = 7""")
     for kind, known, others in [
         ("text", "ada", ["😀", "a张三李四b"]),
@@ -202,6 +222,10 @@ def test_quotes_and_comments_are_read_as_mysql_reads_them(node, store):
         ("name LIKE '%${username}%'", "is inside a string; join the parts, as in CONCAT"),
         ('name = "a\\"${username}"', "is inside a string"),
         ("name = ?", "? has no value"),
+        ("name = '%u'", "%u is a placeholder of EMQX 4; write ${username}"),
+        ("name LIKE '%c' LIMIT 1", "write ${clientid}"),
+        ('name IN ("%d")', "write ${cert_subject}"),
+        ("name = ${username} OR cn = '%C'", "write ${cert_common_name}"),
         ("name = 'a", "a quote or a comment is not closed"),
         ("name = ${username} /* a", "a quote or a comment is not closed"),
         ("name = ${username}; SELECT 1", "several statements"),

@@ -62,6 +62,8 @@ def test_a_cmd_is_split_before_the_values_go_in(sluice, store):
         ('HMGET "u password', "a quote is not closed"),
         ('HMGET "u"x password', "a closing quote must end its argument"),
         ("HMGET u:${topic} password", "is not a valid placeholder"),
+        ("HMGET u:%u password", "%u is a placeholder of EMQX 4; write ${username}"),
+        ("HMGET u:%C password", "write ${cert_common_name}"),
     ]:
         reply = node.api.request("PUT", PATH, entry(cmd))
         assert reply.status == 400 and text in reply.value["message"], reply.text
@@ -103,6 +105,30 @@ def test_a_rule_is_an_action_or_json_and_a_malformed_one_denies_all(sluice, clie
     store.run(("HSET", f"{prefix}:bob", "topic", "t", "action", "subscribe"))
     pairs = store.start(sluice, source={**source, "cmd": f"HMGET {prefix}:${{username}} topic action other rule"})
     assert suback(client(pairs, version=5, username="bob"), "t", "u") == [0, NOT_AUTHORIZED]
+
+
+def test_rules_of_emqx_4_need_the_compatibility_mode(sluice, client, store):
+    prefix, source = store.rules([], password=PASSWORD)
+    store.run(("HSET", f"{prefix}:ada", "s", 1, "p", 2, "own/%u/x-%c", 3, "eq %u/#", 1, "new", "all"))
+    node, path = serve(sluice), "authorization/sources/redis"
+    node.api.post("authorization/sources", {**source, "compatibility_mode": "disabled"}, 204)
+    node.api.put("authorization/settings", {"no_match": "deny"})
+    assert suback(client(node, version=5, username="ada"), "s") == [NOT_AUTHORIZED]
+    wait_for(lambda: "or set compatibility_mode to v4" in alarm_text(node))
+    old = {**source, "cmd": f"HGETALL {prefix}:%u"}
+    assert "write ${username}, or set compatibility_mode to v4" in node.api.request("PUT", path, old).text
+    old["compatibility_mode"] = "v4"
+    assert "write ${peerhost}" in node.api.request("PUT", path, {**old, "cmd": "HGETALL %u:%a"}).text
+    node.api.put(path, old, 204)
+    assert node.api.get(path)["cmd"] == old["cmd"]
+
+    def allowed(action):
+        question = {"clientid": "c", "username": "ada", "action": action}
+        topics = ["s", "p", "own/ada/x-c", "own/%u/x-%c", "new"]
+        return [t for t in topics if node.api.post("authorization/check", {**question, "topic": t})["allowed"]]
+
+    assert (allowed("subscribe"), allowed("publish")) == (["s", "own/ada/x-c", "new"], ["p", "own/ada/x-c", "new"])
+    assert suback(client(node, version=5, username="ada"), "%u/#", "ada/#") == [0, NOT_AUTHORIZED]
 
 
 def test_a_key_of_another_type_denies_only_its_user(sluice, client, store):

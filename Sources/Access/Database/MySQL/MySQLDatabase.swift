@@ -14,8 +14,7 @@ extension MySQLServer: Database {
 }
 
 /// MySQL finds the row of `alice` for `Alice` and `álice` too, while bans and topic rules go by the name that the client gave.
-/// So a row that grants counts only if the query also finds it when it compares names byte for byte. That second query alone
-/// would not do: it would miss a row that denies, or one that a `NOT EXISTS` looks for.
+/// So the strict run of the ``GrantCheck`` also compares names byte for byte.
 ///
 /// Differs from EMQX: there the column's collation decides, and column names must be in lower case.
 struct MySQLLookup: DatabaseQuery {
@@ -42,7 +41,7 @@ struct MySQLLookup: DatabaseQuery {
             + "compare it as column = ${\(name)}, or set exact_names to false"
     }
 
-    /// A value that the client lacks is empty.
+    /// A value that the client lacks is empty; see ``GrantCheck``.
     func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
         template.placeholders.map { value($0) ?? [] }
     }
@@ -60,58 +59,35 @@ struct MySQLLookup: DatabaseQuery {
     func rows(_ parameters: [[UInt8]], on connection: MySQLConnection, deadline: Int64, lines: LogThrottle)
         throws(DatabaseError) -> [DatabaseRow]
     {
+        let check = GrantCheck(text.purpose, template.placeholders, parameters)
         for runs in [template.runs, template.widerRuns].compactMap({ $0 }) {
             let found = try rows(of: runs.written, parameters, on: connection, deadline: deadline)
-            guard let statement = runs.exact, found.contains(where: grants) else { return found }
-            let exact = try rows(of: statement, parameters, on: connection, deadline: deadline)
-            let (kept, hasIgnored) = confirm(found, by: exact)
-            // The user exists, but each run's limit has left another row.
-            if text.purpose == .login, kept.isEmpty, !exact.isEmpty { continue }
-            if hasIgnored {
-                lines.warning(
-                    "A row in MySQL is ignored, since only its collation matches a client's name; see exact_names.",
-                    metadata: ["names": "\(names(in: parameters))"])
-            }
+            guard runs.exact != nil || check.lacksValue, found.contains(where: check.grants) else { return found }
+            let strict = try rows(
+                of: runs.exact ?? runs.written, check.strictParameters, on: connection, deadline: deadline)
+            guard let (kept, hasIgnored) = check.confirm(found, by: strict) else { continue }
+            if hasIgnored { logIgnoredRow(check, lines) }
             return kept
         }
-        throw DatabaseError(
-            .request, "the query finds another row for \(names(in: parameters)) byte for byte; see exact_names")
+        if check.lacksValue { throw check.lackingValueError }
+        throw DatabaseError(.request, "the query finds another row for \(check.names) byte for byte; see exact_names")
     }
 
-    /// A row that grants is kept if the exact run has it, and then follows the denials that precede it there: another client's
-    /// rule may equal one of this client's that comes later.
-    private func confirm(_ found: [DatabaseRow], by exact: [DatabaseRow]) -> (kept: [DatabaseRow], hasIgnored: Bool) {
-        guard found != exact else { return (found, false) }
-        let places = Dictionary(zip(exact, exact.indices), uniquingKeysWith: min)
-        var kept: [DatabaseRow] = []
-        var rest = exact[...]
-        for row in found {
-            if grants(row) {
-                guard let place = places[row] else { continue }
-                let earlier = rest.prefix(max(0, place - rest.startIndex))
-                kept += earlier.filter { !grants($0) }
-                rest = rest[earlier.endIndex...]
-            }
-            kept.append(row)
-        }
-        return (kept, found.contains { grants($0) && places[$0] == nil })
-    }
-
-    private func grants(_ row: DatabaseRow) -> Bool { text.purpose == .login || row["permission"] == "allow" }
-
-    private func names(in parameters: [[UInt8]]) -> String {
-        zip(template.placeholders, parameters).filter { $0.0 == .username || $0.0 == .clientID }
-            .map { "\($0.name) \"\(String(decoding: $1, as: UTF8.self).bounded)\"" }.joined(separator: ", ")
+    private func logIgnoredRow(_ check: GrantCheck, _ lines: LogThrottle) {
+        guard !check.lacksValue else { return check.logLackingValue(in: MySQLServer.title, lines) }
+        lines.warning(
+            "A row in MySQL is ignored, since only its collation matches a client's name; see exact_names.",
+            metadata: ["names": "\(check.names)"])
     }
 
     /// With only the columns that are read.
     private func rows(
-        of statement: MySQLTemplate.Statement, _ parameters: [[UInt8]], on connection: MySQLConnection, deadline: Int64
+        of statement: MySQLTemplate.Statement, _ parameters: [[UInt8]?], on connection: MySQLConnection, deadline: Int64
     ) throws(DatabaseError) -> [DatabaseRow] {
         let result: (columns: [String], rows: [MySQLConnection.Row])
         do {
             result = try connection.rows(of: statement.sql, statement.values.map { parameters[$0] }, deadline: deadline)
-        } catch { throw DatabaseError(error, parameters: parameters) }
+        } catch { throw DatabaseError(error, parameters: parameters.compactMap { $0 }) }
         try check(result.columns)
         let names = text.purpose.columns.map { name in (name, result.columns.last { $0.lowercased() == name } ?? name) }
         return result.rows.map { row in names.reduce(into: [:]) { $0[$1.0] = row[$1.1] } }

@@ -27,21 +27,6 @@ struct MySQLTemplate: Sendable {
         let value: Int
     }
 
-    /// The tokens without the spaces, in lower case.
-    private struct Words {
-        /// Their indices among all tokens.
-        let places: [Int]
-        private let texts: [String]
-
-        init(_ tokens: [MySQLToken]) {
-            places = tokens.indices.filter { if case .space = tokens[$0] { false } else { true } }
-            texts = places.map { String(decoding: tokens[$0].text, as: UTF8.self).lowercased() }
-        }
-
-        /// Empty beyond the ends.
-        subscript(place: Int) -> String { texts.indices.contains(place) ? texts[place] : "" }
-    }
-
     /// What may stand before and after a condition. Anything else may bind more tightly than `=`.
     private static let connectives: Set = ["and", "or", "xor", "&&", "||", "where", "on", "having", "when"]
     private static let starts = connectives.union(["(", "not"])
@@ -63,7 +48,8 @@ struct MySQLTemplate: Sendable {
 
     init(_ query: QueryText) throws(AccessFailure) {
         let tokens = try MySQLToken.all(in: query)
-        let words = Words(tokens)
+        let words = MySQLWords(tokens)
+        if let legacy = Self.legacyPlaceholder(in: tokens, words) { throw query.failure(legacy.advice) }
         let comparisons = query.comparesExactly ? Self.comparisons(in: tokens, words) : []
         func runs(of tokens: [MySQLToken]) -> Runs {
             Runs(
@@ -76,12 +62,23 @@ struct MySQLTemplate: Sendable {
         looseNames = words.places.enumerated().compactMap { place, index in
             guard case .value(let name) = tokens[index], Self.isName(name), name != .password else { return nil }
             let isBinary = words[place - 1] == "binary" || words[place - 1] == "=" && words[place - 3] == "binary"
-            return isBinary || comparisons.contains { $0.value == index } ? nil : name
+            return isBinary || words.isOnlyOutput(place) || comparisons.contains { $0.value == index } ? nil : name
         }
         isCall = words[0] == "call"
     }
 
-    private static func widened(_ tokens: [MySQLToken], _ words: Words) -> [MySQLToken]? {
+    /// EMQX 4 replaced only a whole string, such as `'%u'`. Beside a placeholder, it may be meant as a pattern.
+    private static func legacyPlaceholder(in tokens: [MySQLToken], _ words: MySQLWords) -> LegacyPlaceholder? {
+        let hasPlaceholder = tokens.contains { if case .value = $0 { true } else { false } }
+        return words.places.enumerated().compactMap { place, index -> LegacyPlaceholder? in
+            guard case .other(let text) = tokens[index], !hasPlaceholder || words[place - 1] == "=",
+                !words.isInDateFunction(place)
+            else { return nil }
+            return LegacyPlaceholder(rawValue: String(decoding: text.dropFirst().dropLast(), as: UTF8.self))
+        }.first
+    }
+
+    private static func widened(_ tokens: [MySQLToken], _ words: MySQLWords) -> [MySQLToken]? {
         guard let last = words.places.indices.last(where: { words[$0] != ";" }), words[last - 1] == "limit",
             words[last] == "1"
         else { return nil }
@@ -95,7 +92,7 @@ struct MySQLTemplate: Sendable {
         ![.peerHost, .peerPort, .listener, .protocolName].contains(placeholder)
     }
 
-    private static func comparisons(in tokens: [MySQLToken], _ words: Words) -> [Comparison] {
+    private static func comparisons(in tokens: [MySQLToken], _ words: MySQLWords) -> [Comparison] {
         words.places.indices.dropFirst().dropLast().compactMap { place in
             guard words[place] == "=", starts.contains(words[place - 2]), ends.contains(words[place + 2]) else {
                 return nil

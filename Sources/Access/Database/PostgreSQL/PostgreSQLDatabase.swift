@@ -32,15 +32,17 @@ extension PostgreSQLServer: Database {
 struct PostgreSQLLookup: DatabaseQuery {
     private let template: PostgreSQLTemplate
     private let statement: PostgreSQLQuery
+    private let purpose: QueryPurpose
 
     static func declare(_ keys: KeySection, for purpose: QueryPurpose) -> QueryText { .sql(keys, for: purpose) }
 
     init(_ text: QueryText) throws(AccessFailure) {
         template = try PostgreSQLTemplate(text)
         statement = PostgreSQLQuery(template.sql, columns: text.purpose.requiredColumns)
+        purpose = text.purpose
     }
 
-    /// A value that the client lacks is empty.
+    /// A value that the client lacks is empty; see ``GrantCheck``.
     func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
         template.placeholders.map { value($0) ?? [] }
     }
@@ -52,12 +54,24 @@ struct PostgreSQLLookup: DatabaseQuery {
     func rows(_ parameters: [[UInt8]], on connection: PostgreSQLConnection, deadline: Int64, lines: LogThrottle)
         throws(DatabaseError) -> [DatabaseRow]
     {
+        let check = GrantCheck(purpose, template.placeholders, parameters)
+        let found = try run(parameters, on: connection, deadline: deadline)
+        guard check.lacksValue, found.contains(where: check.grants) else { return found }
+        let strict = try run(check.strictParameters, on: connection, deadline: deadline)
+        guard let (kept, hasIgnored) = check.confirm(found, by: strict) else { throw check.lackingValueError }
+        if hasIgnored { check.logLackingValue(in: PostgreSQLServer.title, lines) }
+        return kept
+    }
+
+    private func run(_ parameters: [[UInt8]?], on connection: PostgreSQLConnection, deadline: Int64)
+        throws(DatabaseError) -> [DatabaseRow]
+    {
         do { return try connection.rows(of: statement, parameters, deadline: deadline) } catch {
             throw DatabaseError(error)
         }
     }
 
-    static func rule(in row: DatabaseRow) -> DatabaseRow {
+    func rule(in row: DatabaseRow) -> DatabaseRow {
         var rule = row
         rule["retain"] = row["retain"].map { ["t": "true", "f": "false"][$0] ?? $0 }
         return rule

@@ -17,18 +17,29 @@ extension RedisServer: Database {
 
 /// Reads one hash. A user's fields are a row. For rules, each field is a topic, and its value says what is allowed there.
 struct RedisLookup: DatabaseQuery {
+    private static let legacyActions = ["1": "subscribe", "2": "publish", "3": "all"]
+
     private let name: [UInt8]
     /// The key, and the fields.
     private let arguments: [Template]
     /// The fields of a login; nil for rules.
     private let columns: [String]?
+    private let hasLegacyRows: Bool
 
     static func declare(_ keys: KeySection, for purpose: QueryPurpose) -> QueryText {
         let doc =
             purpose == .login
             ? "`HMGET` or `HGET`, a key, and `password_hash` or `password`; `salt` and `is_superuser` are optional."
             : "`HGETALL` and a key. A field is a topic, and its value `publish`, `subscribe`, `all` or a JSON rule."
-        return QueryText(key: "cmd", text: keys.declare("cmd", .nonEmptyString, .required, doc: doc), purpose: purpose)
+        let command: String = keys.declare("cmd", .nonEmptyString, .required, doc: doc)
+        guard purpose == .rules else { return QueryText(key: "cmd", text: command, purpose: purpose) }
+        let mode: String = keys.declare(
+            "compatibility_mode", .choice("disabled", "v4"), default: "disabled",
+            doc: "`v4` reads EMQX 4's rules: the values 1, 2 and 3, and `%u` and `%c` in `cmd` and in topics.")
+        let isLegacy = mode == "v4"
+        return QueryText(
+            key: "cmd", text: isLegacy ? LegacyPlaceholder.replacingNames(in: command) : command, purpose: purpose,
+            hasLegacyRows: isLegacy)
     }
 
     init(_ text: QueryText) throws(AccessFailure) {
@@ -42,9 +53,19 @@ struct RedisLookup: DatabaseQuery {
         {
             throw text.failure("write HGETALL and a key, as in HGETALL mqtt_acl:${username}")
         }
+        try Self.checkPlaceholders(text)
+        hasLegacyRows = text.hasLegacyRows
         name = command.bytes
         arguments = try words.dropFirst().map(text.template)
         columns = text.purpose == .login ? fields : nil
+    }
+
+    private static func checkPlaceholders(_ text: QueryText) throws(AccessFailure) {
+        guard text.placeholders.isEmpty || text.hasLegacyRows,
+            let legacy = LegacyPlaceholder.allCases.first(where: { text.text.contains($0.rawValue) })
+        else { return }
+        let hasMode = text.purpose == .rules && LegacyPlaceholder.names.contains(legacy)
+        throw text.failure(legacy.advice + (hasMode ? ", or set compatibility_mode to v4" : ""))
     }
 
     private static func checkLogin(_ command: String, _ fields: [String], _ text: QueryText) throws(AccessFailure) {
@@ -64,11 +85,15 @@ struct RedisLookup: DatabaseQuery {
 
     /// Differs from EMQX: a client that lacks a value has no key, where it would share `mqtt_user:` with all such clients.
     func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
-        // A listener's mountpoint is empty by default, and no client chooses it.
-        let isComplete = arguments.flatMap(\.placeholders).allSatisfy {
-            $0 == .mountpoint || value($0)?.isEmpty == false
+        let lacksValue = arguments.flatMap(\.placeholders).contains { $0.isLacking(in: value($0)) }
+        return lacksValue ? nil : arguments.map { $0.render(value) }
+    }
+
+    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String? {
+        arguments.first.map { key in
+            let shown = key.render { $0 == .password ? "${password}".bytes : value($0) }
+            return "the key \"\(String(decoding: shown, as: UTF8.self).bounded)\""
         }
-        return isComplete ? arguments.map { $0.render(value) } : nil
     }
 
     /// Runs the command, since only that shows a missing permission. The key is nobody's, so its type does not matter.
@@ -96,11 +121,19 @@ struct RedisLookup: DatabaseQuery {
     }
 
     /// Differs from EMQX: there other keys of a JSON rule are ignored, so that `"permission": "deny"` allows.
-    static func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow {
+    func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow {
         let value = row["value"] ?? ""
         let place = "the value of \"\((row["topic"] ?? "").bounded)\""
         var rule: DatabaseRow = ["permission": "allow"]
-        rule["topic"] = row["topic"]
+        rule["topic"] = row["topic"].map {
+            hasLegacyRows && !$0.hasPrefix("eq ") ? LegacyPlaceholder.replacingNames(in: $0) : $0
+        }
+        if let action = Self.legacyActions[value] {
+            guard hasLegacyRows else {
+                throw AccessRuleError("\(place) is EMQX 4's \(value); write \(action), or set compatibility_mode to v4")
+            }
+            return rule.merging(["action": action]) { $1 }
+        }
         if ["publish", "subscribe", "all"].contains(value) { return rule.merging(["action": value]) { $1 } }
         guard let members = JSONValue(value.bytes)?.members else {
             throw AccessRuleError("\(place) must be publish, subscribe, all or a JSON object")
