@@ -97,7 +97,9 @@ struct SentinelQuestion: Greeting {
         let working = all.filter { replica in
             let isDown = (replica["s-down-time"].flatMap { Int($0) } ?? 0) > Self.downGrace
             let hasNeverSynchronized = replica["master-link-down-time"]?.hasPrefix("-") == true
-            return replica["runid"]?.isEmpty == false && !isDown && !hasNeverSynchronized
+            // One that has just been promoted reports that role too, but the sentinel remembers whom it has followed.
+            let isOldPrimary = hasQuorum && replica["role-reported"] == "master" && replica["master-host"] == "?"
+            return replica["runid"]?.isEmpty == false && !isDown && !hasNeverSynchronized && !isOldPrimary
         }
         if working.contains(where: { $0["slave-priority"] != "0" }) { return working.count }
         // The other sentinels may see a replica that this one does not.

@@ -118,7 +118,11 @@ def test_the_sentinel_decides_how_many_replicas_must_have_a_row(sluice, client, 
     working = {"runid": "a", "flags": "slave", "slave-priority": 100}
     backup = working | {"slave-priority": 0}
     down = working | {"flags": "s_down,slave", "s-down-time": 60_000}
+    returned = working | {"role-reported": "master", "master-host": "?"}
     cases = {
+        "old_primary": ([returned], b"+OK", 0),
+        "old_primary_cut_off": ([returned], b"-NOQUORUM 1 usable Sentinels", 1),
+        "promoted": ([returned | {"master-host": "127.0.0.1"}], b"+OK", 1),
         "backup": ([working, backup], b"+OK", 2),
         "only_backup": ([down, backup], b"+OK", 0),
         "down": ([down], b"+OK", 0),
