@@ -21,6 +21,10 @@ package final class RedisDialer: RedisTask {
         self.server = server
         self.purpose = purpose
         self.deadline = deadline
+        if let primary = server.memory.state.withLock({ $0.schedule.watchedPrimary(MonotonicClock.milliseconds) }) {
+            try startSearch(among: [primary.address])
+            return
+        }
         query = try SentinelQuery(server, purpose, deadline: deadline - (deadline - MonotonicClock.milliseconds) / 3)
         if query == nil { try startSearch(among: server.hosts) }
     }

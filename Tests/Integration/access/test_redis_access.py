@@ -1,6 +1,7 @@
 """Users and access rules in Redis. test_databases.py has what all databases share."""
 
 import json
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -22,6 +23,7 @@ from support.api import serve
 from support.broker import free_port, run_sluice
 from support.cluster import alarms
 from support.processes import PASSWORD
+from support.redis_proxy import RedisProxy
 from support.redis_server import Redis, replicated
 from support.waiting import wait_for
 
@@ -209,3 +211,37 @@ def test_logins_follow_a_sentinel_failover(sluice, closing):
     wait_for(lambda: alarms(node) == [])
     assert node.api.request("PUT", PATH, {**shown, "enable": False, "sentinel_password": "a${b"}).status == 204
     assert node.api.get(PATH)["sentinel_password"] == "******"
+
+
+def test_logins_do_not_wait_for_a_hung_sentinel_and_follow_it_when_it_returns(sluice, closing):
+    old, new = (closing(Redis()).start() for _ in range(2))
+    prefix, entry = RedisStore(old).users()
+    RedisStore(new).run(("HSET", f"{prefix}:new", "password_hash", DIGEST, "salt", "pepper"))
+    hangs, awake, questions = threading.Event(), threading.Event(), []
+
+    def reply(words, primary, quorum):
+        port = b"%d" % primary.port
+        return quorum if words[1] == b"ckquorum" else b"*2\r\n$9\r\n127.0.0.1\r\n$%d\r\n%s\r\n" % (len(port), port)
+
+    def hung(words):
+        if not hangs.is_set():
+            return reply(words, old, b"+OK\r\n")
+        questions.append(words)
+        awake.wait()
+        return reply(words, new, b"+OK\r\n")
+
+    judges = [hung, lambda words: reply(words, old, b"-NOQUORUM 1 usable Sentinels\r\n")]
+    servers = [f"127.0.0.1:{closing(RedisProxy(old.port, judge)).port}" for judge in judges]
+    keys = {"mechanism": "password_based", "backend": "redis", "servers": servers, "sentinel": "main"}
+    node = serve(sluice)
+    node.api.post("authentication", {**keys, "cmd": entry["cmd"], "password": PASSWORD})
+    assert login(node, "ada") == 0
+    hangs.set()
+    try:
+        wait_for(lambda: login(node, "ada") == 0 and questions)
+        # The node asks again although no client logs in.
+        wait_for(lambda: len(questions) > 2)
+        assert login(node, "ada") == 0
+    finally:
+        awake.set()
+    wait_for(lambda: login(node, "new") == 0)
