@@ -21,11 +21,13 @@ struct InfluxDBAnswers {
     ]
 
     private let api: InfluxDBConnectorFields.API
+    private let namesRoute: Bool
     private let fieldKeys: Set<[UInt8]>
     private var setupFaults: SetupFaults
 
     init(_ server: InfluxDBServer, fieldKeys: Set<[UInt8]>) {
         api = server.api
+        namesRoute = server.namesRoute
         self.fieldKeys = fieldKeys
         setupFaults = SetupFaults(server.endpoint)
     }
@@ -72,7 +74,9 @@ struct InfluxDBAnswers {
             return pause(
                 "the \(api == .v1 ? place : "bucket or the organization") does not exist; create it, or correct its name"
             )
-        case 404, 405: return pause("the server has no such write API; check server and influxdb_type")
+        case 404, 405:
+            let remedy = namesRoute ? "remove the API's path from server" : "check server and influxdb_type"
+            return pause("the server has no such write API; \(remedy)")
         case 500 where message.first(of: ["retention policy not found"]) != nil:
             return pause("the database has no default retention policy; create one")
         case 408, 429, 500...:

@@ -13,6 +13,8 @@ struct InfluxDBServer: Sendable {
     /// It names no precision, so times are in nanoseconds.
     let writeURL: String
     let pingURL: String
+    /// Whether `server` ends with a route, which is then in ``writeURL`` twice.
+    let namesRoute: Bool
     /// The password or the token.
     let secret: SecretString?
     /// Of the header `Authorization`.
@@ -28,6 +30,7 @@ struct InfluxDBServer: Sendable {
         api = Fields.api(of: values)
         writeURL = url.description + Self.route(api) { values[$0] ?? "" }
         pingURL = url.description + "/ping"
+        namesRoute = url.path.hasSuffix("/write")
         secret = values[api == .v1 ? Fields.password : Fields.token]
         let login = "\(values[Fields.username] ?? ""):\(secret?.revealed ?? "")"
         authorization =

@@ -30,14 +30,21 @@ struct InfluxDBSinkType: SinkType {
                 length: place.length)
         }
         do throws(WriteSyntax.Mistake) {
-            guard let unsigned = try lines(action).unsignedValue,
+            let template = try lines(action)
+            var warnings: [WriteSyntax.Mistake] = []
+            if let span = template.unsignedValue,
                 Connector.api(of: action.requiredConnector[Connector.parameters]) == .v1
-            else {
-                return []
+            {
+                warnings.append(
+                    WriteSyntax.Mistake("InfluxDB 1 refuses unsigned integers", hint: "use the suffix i", at: span))
             }
-            let warning = WriteSyntax.Mistake(
-                "InfluxDB 1 refuses unsigned integers", hint: "use the suffix i", at: unsigned)
-            return [problem(warning, .warning)]
+            if let span = template.decimalText {
+                warnings.append(
+                    WriteSyntax.Mistake(
+                        "this value is stored as a string", hint: "a placeholder alone stores every number as a float",
+                        at: span))
+            }
+            return warnings.map { problem($0, .warning) }
         } catch {
             return [problem(error, .error)]
         }

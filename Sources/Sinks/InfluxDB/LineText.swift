@@ -35,7 +35,8 @@ struct LineText: BitwiseCopyable {
         self.place = place
     }
 
-    /// - Returns: false if a value is missing, or if it is an empty tag value. The caller removes what was appended.
+    /// - Returns: false if all values are missing, or if it is an empty tag value. The caller removes what was appended.
+    /// - Throws: if only some are. Leaving out such a tag would put different series into one.
     @inline(__always)
     func append(to output: OutputBuffer, _ reader: inout PlaceholderReader) throws(EvaluationError) -> Bool {
         guard let constant else { return try appendPieces(to: output, &reader) }
@@ -47,20 +48,29 @@ struct LineText: BitwiseCopyable {
         -> Bool
     {
         let mark = output.count
+        var missing: LinePlaceholder?
+        var hasValue = false
         do throws(EvaluationError) {
             for piece in pieces {
                 let value: Value?
                 switch piece {
                 case .literal(let bytes): value = .string(bytes)
-                case .placeholder(let placeholder): value = try reader.value(of: placeholder, isTyped: false)
+                case .placeholder(let placeholder):
+                    value = try reader.value(of: placeholder, isTyped: false)
+                    if value == nil { missing = missing ?? placeholder } else { hasValue = true }
                 }
-                guard let value else { return false }
+                guard let value else { continue }
                 if place == .string {
                     try Self.append(escaping: value, to: output, in: reader.arena)
                 } else {
                     try Self.append(textOf: value, to: output, in: reader.arena)
                 }
                 guard output.count - mark <= reader.arena.limit else { throw .memoryLimit }
+            }
+            if let missing {
+                guard hasValue else { return false }
+                throw LineProtocol.failure(
+                    "\(missing.name) has no value, but another part of the text has one; give it a default")
             }
             // To InfluxDB, an empty tag is the same as none.
             if place == .tagValue, output.count == mark { return false }

@@ -30,11 +30,33 @@ struct PointTime: BitwiseCopyable {
         /// The rule's output `timestamp` as in EMQX, or else the message's time.
         case implicit
         case constant(Int)
-        case placeholder(LinePlaceholder, unit: TimePrecision, isTimestamp: Bool)
+        case placeholder(LinePlaceholder, unit: Unit, isTimestamp: Bool)
+    }
+
+    /// How a number is read.
+    private struct Unit: BitwiseCopyable {
+        /// Of the columns that ignore `precision`.
+        static var column: Unit { Unit(size: .ms, isFixed: true) }
+
+        let size: TimePrecision
+        var isFixed = false
+
+        func failure(_ fault: String) -> EvaluationError {
+            let remedy =
+                isFixed
+                ? "a column of this name is always in ms, so select the time under another name, end the line with "
+                    + "its placeholder, and set precision" : "check precision"
+            return LineProtocol.failure("read in \(size.rawValue), the timestamp \(fault); \(remedy)")
+        }
+
+        var outOfRange: EvaluationError { failure("is not within the years 1677 to 2262") }
     }
 
     /// They are in milliseconds, whatever `precision` says. EMQX knows that only of the first.
     private static let millisecondColumns = ["${timestamp}", "${publish_received_at}", "${message_received_at}"]
+
+    /// The seconds of the years 2001 to 2099. Read in a finer unit, they are in the first weeks of 1970.
+    private static let usualSeconds = 978_307_200..<4_102_444_800
 
     private let source: Source
     private let precision: TimePrecision
@@ -48,10 +70,10 @@ struct PointTime: BitwiseCopyable {
         if text.pieces.count == 1, let written = text.pieces[0].placeholder {
             let placeholder = LinePlaceholder(written, storage)
             source = .placeholder(
-                placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .ms : precision,
+                placeholder, unit: Self.millisecondColumns.contains(placeholder.name) ? .column : Unit(size: precision),
                 isTimestamp: placeholder.name == "${timestamp}")
         } else if text.pieces.count == 1, let time = text.pieces[0].literal.flatMap({ Int($0) }) {
-            do { source = .constant(try Self.nanoseconds(time, precision)) } catch {
+            do { source = .constant(try Self.nanoseconds(time, Unit(size: precision))) } catch {
                 throw WriteSyntax.Mistake(error, at: text.span)
             }
         } else {
@@ -70,7 +92,7 @@ struct PointTime: BitwiseCopyable {
         case .implicit:
             let value = reader.column("timestamp")
             if value.isUndefined || value.kind == .null || row.isColumn(value) { break }
-            do { return try nanoseconds(value, .ms, reader.arena) } catch {
+            do { return try nanoseconds(value, .column, reader.arena) } catch {
                 throw reader.context.failure(error, in: "the rule's output \"timestamp\"")
             }
         case .placeholder(let placeholder, let unit, let isTimestamp):
@@ -80,20 +102,34 @@ struct PointTime: BitwiseCopyable {
                 return try nanoseconds(value, unit, reader.arena)
             } catch { throw reader.context.failure(error, in: "\(placeholder.name) in write_syntax") }
         }
-        return cut(try Self.nanoseconds(Int(row.message.milliseconds), .ms, plus: row.nanosecond), of: .ms)
+        return cut(try Self.nanoseconds(Int(row.message.milliseconds), .column, plus: row.nanosecond), of: .ms)
     }
 
-    private func nanoseconds(_ value: Value, _ unit: TimePrecision, _ arena: Arena) throws(EvaluationError) -> Int {
+    private func nanoseconds(_ value: Value, _ unit: Unit, _ arena: Arena) throws(EvaluationError) -> Int {
         guard let number = try FieldValue.number(value, in: arena) else {
             throw LineProtocol.failure("the timestamp is not a number; convert it in the rule")
         }
-        if number.kind == .integer { return cut(try Self.nanoseconds(number.integer, unit), of: unit) }
-        guard number.kind == .float, let whole = Int(exactly: number.float.rounded(.down)) else {
-            throw Self.outOfRange(unit)
+        if number.kind == .integer {
+            try Self.checkSize(of: number.integer, unit)
+            return cut(try Self.nanoseconds(number.integer, unit), of: unit.size)
         }
+        guard number.kind == .float, let whole = Int(exactly: number.float.rounded(.down)) else {
+            throw unit.outOfRange
+        }
+        try Self.checkSize(of: whole, unit)
         // A float of the time since 1970 holds no more than microseconds.
-        let microseconds = ((number.float - Double(whole)) * Double(unit.nanoseconds / 1000)).rounded()
-        return cut(try Self.nanoseconds(whole, unit, plus: 1000 * Int(microseconds)), of: unit)
+        let microseconds = ((number.float - Double(whole)) * Double(unit.size.nanoseconds / 1000)).rounded()
+        return cut(try Self.nanoseconds(whole, unit, plus: 1000 * Int(microseconds)), of: unit.size)
+    }
+
+    /// Refuses a time of this century that is in a coarser unit.
+    private static func checkSize(of time: Int, _ unit: Unit) throws(EvaluationError) {
+        let second = TimePrecision.s.nanoseconds
+        guard time < usualSeconds.upperBound * (second / unit.size.nanoseconds) / 1000 else { return }
+        for other in TimePrecision.allCases
+        where other.nanoseconds > unit.size.nanoseconds && usualSeconds.contains(time / (second / other.nanoseconds)) {
+            throw unit.failure("is in early 1970, and looks like one in \(other.rawValue)")
+        }
     }
 
     /// Milliseconds become whole seconds with the precision `s`, as in EMQX.
@@ -101,16 +137,11 @@ struct PointTime: BitwiseCopyable {
         precision == .s && unit == .ms ? time - time % precision.nanoseconds : time
     }
 
-    private static func nanoseconds(_ time: Int, _ unit: TimePrecision, plus fraction: Int = 0) throws(EvaluationError)
+    private static func nanoseconds(_ time: Int, _ unit: Unit, plus fraction: Int = 0) throws(EvaluationError)
         -> Int
     {
         // InfluxDB's range ends just before Int64's. The margin leaves room for the fraction.
-        guard time.magnitude < (Int.max - 2_000_000_000) / unit.nanoseconds else { throw outOfRange(unit) }
-        return time * unit.nanoseconds + fraction
-    }
-
-    private static func outOfRange(_ unit: TimePrecision) -> EvaluationError {
-        LineProtocol.failure(
-            "read in \(unit.rawValue), the timestamp is not within the years 1677 to 2262; check precision")
+        guard time.magnitude < (Int.max - 2_000_000_000) / unit.size.nanoseconds else { throw unit.outOfRange }
+        return time * unit.size.nanoseconds + fraction
     }
 }

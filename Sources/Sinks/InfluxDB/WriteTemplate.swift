@@ -9,6 +9,8 @@ final class WriteTemplate: @unchecked Sendable {
     let fieldKeys: Set<[UInt8]>
     /// The place of the first value with the suffix `u`.
     let unsignedValue: Range<Int>?
+    /// The place of the first value such as `${x}.0`, which is a string.
+    let decimalText: Range<Int>?
     private let storage: LineStorage
     private let points: UnsafeBufferPointer<PointTemplate>
 
@@ -21,6 +23,12 @@ final class WriteTemplate: @unchecked Sendable {
         let fields = points.flatMap(\.fields)
         fieldKeys = Set(fields.compactMap { $0.key.constant.map(LineProtocol.unescaped) })
         unsignedValue = zip(fields, lines.flatMap(\.fields)).first { $0.0.value.type == .unsigned }?.1.value.span
+        decimalText = lines.flatMap(\.fields).map(\.value).first(where: Self.isDecimalText)?.span
+    }
+
+    private static func isDecimalText(_ value: WriteSyntax.Text) -> Bool {
+        guard !value.isQuoted, value.pieces.count == 2, let ending = value.pieces[1].literal else { return false }
+        return value.pieces[0].placeholder != nil && ending.hasPrefix(".") && Int(ending.dropFirst()) != nil
     }
 
     /// Appends a row's lines, each with its end and a time in nanoseconds.

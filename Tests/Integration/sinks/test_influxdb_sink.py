@@ -186,6 +186,36 @@ def test_a_timestamp_is_read_in_its_unit(start, client, influx, database):
     assert influx.points("alias", database)[0]["time"] == 1_700_000_000_123_000_000
 
 
+def test_a_time_in_another_unit_fails_its_row_and_says_what_to_change(start, client, influx, database):
+    broker = start(
+        own="own v=1 ${payload.t}",
+        fine={"write_syntax": "fine v=1 ${payload.t}", "precision": "ns"},
+        alias={"write_syntax": "alias v=1", "select": "SELECT payload.t AS timestamp", "precision": "ns"},
+    )
+    publisher, seconds = client(broker), 1_700_000_000
+    send(broker, publisher, "own", [{"t": t} for t in (seconds, seconds + 0.5, 5000, seconds * 1000)], failed=2)
+    assert [point["time"] for point in influx.points("own", database)] == [5 * SECOND, seconds * SECOND]
+    send(broker, publisher, "fine", [{"t": seconds * 1000}, {"t": seconds * SECOND}], failed=1)
+    send(broker, publisher, "alias", [{"t": seconds}, {"t": seconds * SECOND}], failed=2)
+    found = reasons(broker, 5)
+    counts = {"like one in s; check precision": 2, "like one in ms; check precision": 1, "always in ms": 2}
+    assert {text: sum(text in reason for reason in found) for text in counts} == counts
+
+
+def test_a_text_that_lacks_one_of_its_values_fails_its_row(start, client, influx, database):
+    broker = start(parts='parts,at=${payload.a}-${payload.b} v=1,s="${payload.c}/${payload.d}"')
+    rows = [{"a": "A"}, {"b": "B"}, {"c": "C"}, {}, {"a": "A", "b": "B"}]
+    send(broker, client(broker), "parts", rows, failed=3)
+    assert [point["tags"] for point in influx.points("parts", database)] == [{}, {"at": "A-B"}]
+    assert any("${payload.b} has no value" in reason for reason in reasons(broker, 3))
+
+
+def test_a_server_that_names_the_write_api_is_told_to_remove_it(start, client, keys):
+    broker = start(path={"write_syntax": "m v=1", "server": keys["server"] + "/write"})
+    client(broker).publish("path", "1", qos=1)
+    wait_for_alarm(broker, sink("path"), "remove the API's path from server")
+
+
 @pytest.mark.parametrize("qos", [1, 2])
 def test_the_rows_of_one_millisecond_keep_their_order_and_their_time(start, client, influx, database, keys, qos):
     action = {"write_syntax": "m v=${item}\nall v=${item}", "select": "FOREACH payload.values DO item"}

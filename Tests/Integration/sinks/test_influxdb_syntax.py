@@ -28,6 +28,7 @@ MISTAKES = {
     "‸#m f=1": "a comment",
     "m,t=‸a\\\\b f=1": "a backslash before",
     "m f=‸${payload.n}u": "InfluxDB 1 refuses unsigned",
+    "m f=‸${payload.n}.0": "stored as a string",
 }
 
 
