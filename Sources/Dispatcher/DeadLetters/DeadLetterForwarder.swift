@@ -82,7 +82,8 @@ final class DeadLetterForwarder {
     ) -> Bool {
         guard injector.hasRoom(for: 2 * frame.length, beside: injector.heldBytes) else { return false }
         let use = injector.use(
-            ruleID: letter.ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+            ruleID: letter.ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding,
+            fieldLists: FieldListOutputs(stored: origin.fieldLists))
         var forwarded = origin
         forwarded.isDeadLetter = true
         forwarded.requeuedAt = letter.time

@@ -23,6 +23,7 @@ package struct AttemptCapture: Sendable {
     /// Both as in ``RowOrigin``.
     private let nanosecond: UInt32?
     private let messageTime: MessageTime?
+    private let fieldLists: FieldListOutputs
     private let eventMilliseconds: Int64
     private var row: Range<Int>?
     /// See ``PayloadMarks``.
@@ -40,6 +41,7 @@ package struct AttemptCapture: Sendable {
         self.origin = (origin.storage, origin.undefinedAs, origin.payloadEncoding)
         nanosecond = origin.nanosecond
         messageTime = origin.messageTime
+        fieldLists = FieldListOutputs(stored: origin.fieldLists)
         eventMilliseconds = firstRow.eventMilliseconds
         let request = request.flatMap { $0.target.count + $0.headers.count <= Self.maxLength ? $0 : nil }
         let keepsRow = origin.storage != .none && origin.row.count <= Self.maxLength
@@ -95,7 +97,9 @@ package struct AttemptCapture: Sendable {
             )
         }
         let arena = Arena()
-        let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+        let use = RuleUse(
+            ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding,
+            fieldLists: fieldLists)
         var event = RowEvent(timestamp: eventMilliseconds)
         event.messageID = messageID
         if let messageTime { event.messageTime = messageTime }

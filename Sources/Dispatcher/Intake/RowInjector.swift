@@ -43,12 +43,13 @@ final class RowInjector: @unchecked Sendable {
 
     func use(
         ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding,
-        jsonTextOutputs: Set<String>? = nil, hasErrorAction: Bool = false
+        jsonTextOutputs: Set<String>? = nil, fieldLists: FieldListOutputs = FieldListOutputs(),
+        hasErrorAction: Bool = false
     ) -> RuleUse {
         let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: Self.place)) }
         return RuleUse(
             ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding,
-            jsonTextOutputs: jsonTextOutputs, hasErrorAction: hasErrorAction, index: index)
+            jsonTextOutputs: jsonTextOutputs, fieldLists: fieldLists, hasErrorAction: hasErrorAction, index: index)
     }
 
     var archiveKey: UInt64 { version.definition.archiveKey }

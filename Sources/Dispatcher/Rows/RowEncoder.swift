@@ -141,7 +141,9 @@ final class RowEncoder {
     {
         arena.reset()
         templates?.failedField = nil
-        let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+        let use = RuleUse(
+            ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding,
+            fieldLists: FieldListOutputs(stored: origin.fieldLists))
         do throws(EvaluationError) {
             guard let row = try origin.row(in: arena, format.catalog) else {
                 preconditionFailure("The frame holds its row.")

@@ -30,7 +30,7 @@ package enum RowStorage: UInt8, Sendable {
 ///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8) ·
 ///     [1 · length (4, little-endian) · reply request] · [3 · nanosecond (4, little-endian)] ·
 ///     [4 · message's time (8, little-endian) · column `timestamp` (8, little-endian)] ·
-///     [2 · length (4, little-endian) · payload marks]
+///     [5 · length (4, little-endian) · field list outputs] · [2 · length (4, little-endian) · payload marks]
 ///
 /// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets.
 struct RowOrigin {
@@ -52,6 +52,8 @@ struct RowOrigin {
     /// Stored apart, at the frame's end, and also without an origin.
     var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
+    /// See ``FieldListOutputs``.
+    private(set) var fieldLists = Bytes(start: nil, count: 0)
     /// See ``PayloadMarks``.
     private(set) var payloadMarks = Bytes(start: nil, count: 0)
 
@@ -105,6 +107,10 @@ struct RowOrigin {
             messageTime = MessageTime(milliseconds, timestampColumn: rest.integer(Int64.self))
             part = rest.isAtEnd ? 0 : rest.byte()
         }
+        if part == 5 {
+            fieldLists = rest.counted()
+            part = rest.isAtEnd ? 0 : rest.byte()
+        }
         if part == 2 { payloadMarks = rest.counted() }
     }
 
@@ -144,6 +150,10 @@ struct RowOrigin {
             output.append(UInt8(4))
             output.append(littleEndian: messageTime.milliseconds)
             output.append(littleEndian: messageTime.timestampColumn)
+        }
+        if !use.fieldLists.stored.isEmpty {
+            output.append(UInt8(5))
+            output.append(counted: use.fieldLists.stored)
         }
         guard arena.keepsBytes, storage == .copy, let row else { return }
         output.append(UInt8(2))

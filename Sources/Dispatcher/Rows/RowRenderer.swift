@@ -53,6 +53,7 @@ package final class RuleUse: Sendable {
     package let payloadEncoding: PayloadEncoding
     /// The rule's outputs whose text is JSON already; nil if the rule is not at hand, as when a queued row is rendered again.
     package let jsonTextOutputs: Set<String>?
+    package let fieldLists: FieldListOutputs
     /// Whether the action's `on_error` takes the event of a row that cannot be rendered. Otherwise the row is a dead letter.
     let hasErrorAction: Bool
     let index: Int
@@ -60,12 +61,14 @@ package final class RuleUse: Sendable {
     /// - Parameter index: of the use's counters in the worker; 0 where nothing is counted.
     package init(
         ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .utf8,
-        jsonTextOutputs: Set<String>? = nil, hasErrorAction: Bool = false, index: Int = 0
+        jsonTextOutputs: Set<String>? = nil, fieldLists: FieldListOutputs = FieldListOutputs(),
+        hasErrorAction: Bool = false, index: Int = 0
     ) {
         self.ruleID = ruleID
         self.undefinedAs = undefinedAs
         self.payloadEncoding = payloadEncoding
         self.jsonTextOutputs = jsonTextOutputs
+        self.fieldLists = fieldLists
         self.hasErrorAction = hasErrorAction
         self.index = index
     }

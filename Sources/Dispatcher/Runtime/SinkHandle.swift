@@ -47,12 +47,13 @@ package final class SinkHandle: Sendable {
     ///   - generation: changes with the rule, so that its counters begin at zero.
     package func use(
         ruleID: String, undefinedAs: JSON.UndefinedEncoding = .text, payloadEncoding: PayloadEncoding = .utf8,
-        jsonTextOutputs: Set<String>? = nil, place: Int = 0, generation: Int = 0, hasErrorAction: Bool = false
+        jsonTextOutputs: Set<String>? = nil, fieldLists: FieldListOutputs = FieldListOutputs(), place: Int = 0,
+        generation: Int = 0, hasErrorAction: Bool = false
     ) -> RuleUse {
         let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: place, generation: generation)) }
         return RuleUse(
             ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding,
-            jsonTextOutputs: jsonTextOutputs, hasErrorAction: hasErrorAction, index: index)
+            jsonTextOutputs: jsonTextOutputs, fieldLists: fieldLists, hasErrorAction: hasErrorAction, index: index)
     }
 
     /// For rows that a replay gives to the sink without a rule.
@@ -65,7 +66,7 @@ package final class SinkHandle: Sendable {
     package func replayUse(like use: RuleUse) -> RuleUse {
         injector.use(
             ruleID: use.ruleID, undefinedAs: use.undefinedAs, payloadEncoding: use.payloadEncoding,
-            jsonTextOutputs: use.jsonTextOutputs, hasErrorAction: use.hasErrorAction)
+            jsonTextOutputs: use.jsonTextOutputs, fieldLists: use.fieldLists, hasErrorAction: use.hasErrorAction)
     }
 
     /// While it is set, no batch waits for more rows.

@@ -93,7 +93,8 @@ struct RuleTrialRenderer {
         templates.utcOffset = renderer.utcOffset(at: templates.eventMilliseconds)
         let output = OutputBuffer()
         let use = RuleUse(
-            ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: templates.payloadEncoding)
+            ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: templates.payloadEncoding,
+            fieldLists: FieldListOutputs(ofSQL: definition.sql))
         let parts: RenderedParts
         if let renderer = renderer as? any NanosecondRenderer {
             parts = try renderer.render(

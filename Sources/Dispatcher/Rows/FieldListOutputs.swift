@@ -1,0 +1,44 @@
+import Buffers
+import RuleEngine
+
+/// The outputs of a rule that are results of `map_to_redis_hset_args`. A device can send a list that equals such a result, so
+/// only the rule's SQL tells. A frame stores them beside its row, which may be rendered again after the rule has changed.
+package struct FieldListOutputs: Sendable {
+    /// The function's name, which is also the first element of its result.
+    package static var function: StaticString { "map_to_redis_hset_args" }
+
+    /// The names, each after its length.
+    let stored: [UInt8]
+
+    package init() { stored = [] }
+
+    init(stored: Bytes) { self.stored = stored.isEmpty ? [] : Array(stored) }
+
+    /// They are the outputs whose type follows that of the function: a call, another name for one, or a `CASE` that has one in
+    /// every branch. So the statement is typed twice, with functions of two types in its place.
+    package init(ofSQL sql: String) {
+        guard sql.firstRange(of: Self.function.description) != nil else {
+            stored = []
+            return
+        }
+        func outputs(_ kind: CompiledRule.OutputKind, calling function: String) -> Set<String> {
+            let kinds = CompiledRule.outputKinds(ofSQL: sql.replacing(Self.function.description, with: function))
+            return Set(kinds.filter { $0.value == kind }.keys)
+        }
+        let output = OutputBuffer()
+        for name in outputs(.text, calling: "str").intersection(outputs(.scalar, calling: "bool")).sorted() {
+            output.append(counted: name)
+        }
+        stored = Array(output.bytes)
+    }
+
+    package func contains(_ name: [UInt8]) -> Bool {
+        stored.withUnsafeBytes { bytes in
+            var names = StoredReader(bytes)
+            while !names.isAtEnd {
+                if names.counted().elementsEqual(name) { return true }
+            }
+            return false
+        }
+    }
+}
