@@ -11,6 +11,7 @@ package struct RedisRefusal: Sendable {
         case crossSlot
         /// It does not depend on the arguments' values: an unknown command, a missing permission for it.
         case command
+        case argumentCount
         /// The user may not access this key or channel.
         case forbiddenKey
         case wrongType
@@ -41,7 +42,8 @@ package struct RedisRefusal: Sendable {
         (.forbiddenKey, ["NOPERM this user has no permissions to access", "NOPERM No permissions to access"]),
         (.forbiddenKey, ["The user executing the script can't access", "ACL failure in script: No permissions"]),
         (.command, ["NOPERM ", "unknown command", "unknown subcommand", "Unknown subcommand", "unsupported command"]),
-        (.command, ["wrong number of arguments", "Number of keys can't", "NOSCRIPT ", "Function not found"]),
+        (.argumentCount, ["wrong number of arguments", "Number of keys can't"]),
+        (.command, ["NOSCRIPT ", "Function not found"]),
         (.command, ["Error compiling script", "Unknown Redis command called", "ACL failure in script"]),
         (.command, ["The user executing the script can't", "This Redis command is not allowed"]),
         (.wrongType, ["WRONGTYPE"]),

@@ -72,7 +72,7 @@ struct SentinelQuestion: Greeting {
             expected = expected.map { _ in .obsolete }
             return try ask(link, login: login)
         }
-        guard refusal.cause == .command, refusal.code == "ERR" else {
+        guard [.command, .argumentCount].contains(refusal.cause), refusal.code == "ERR" else {
             throw RedisError(refusal, context: "the sentinel \(link.address): ")
         }
         throw RedisError(.command, "\(link.address) is not a sentinel; a sentinel's port is usually 26379")

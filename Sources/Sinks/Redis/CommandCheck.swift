@@ -92,7 +92,8 @@ struct CommandCheck {
     }
 
     private var pairError: ConfigProblem? {
-        guard !command.pairs.count.isMultiple(of: 2), command.fieldLists.isEmpty else { return nil }
+        let mayExpand = command.outputs[command.pairs].contains { $0 != nil && $0 != "payload" }
+        guard !command.pairs.count.isMultiple(of: 2), !mayExpand else { return nil }
         return nodes[nodes.count - 1].problem(
             .badValue, "\(command.name) takes fields and values in pairs, and one is missing",
             hint: "each field and each value is an item of its own")

@@ -118,7 +118,9 @@ final class CommandRun {
             spansShards = true
             return
         }
-        var error = RedisErrors.judge(refusal, stage, of: renderer.command, hasStoredRow: hasStoredRow)
+        let isExpanded = row.map { renderer.isExpanded(transfer.rows[$0].headers) } ?? false
+        var error = RedisErrors.judge(
+            refusal, stage, of: renderer.command, hasStoredRow: hasStoredRow, isExpanded: isExpanded)
         if error.concernsOneRow {
             // At `EXEC`, a key has been forbidden since its command was queued. The next attempt shows which.
             guard let row else {

@@ -8,6 +8,13 @@ struct CommandTemplate: Sendable {
         "BITOP", "COPY", "DEL", "LMPOP", "MSETNX", "RENAME", "RENAMENX", "RPOPLPUSH", "SORT", "TOUCH", "TS.MADD",
         "UNLINK", "XGROUP", "ZMPOP",
     ]
+    private static let firstFields = ["HSET": 2, "HMSET": 2, "MSET": 1, "MSETNX": 1]
+    private static let integerItems = [
+        "INCRBY": 2, "DECRBY": 2, "HINCRBY": 3, "SETEX": 2, "PSETEX": 2, "EXPIRE": 2, "PEXPIRE": 2, "EXPIREAT": 2,
+        "PEXPIREAT": 2,
+    ]
+    /// The options of `SET` that an integer follows.
+    private static let expiries: Set = ["EX", "PX", "EXAT", "PXAT"]
 
     /// Not empty.
     let items: [String]
@@ -23,9 +30,8 @@ struct CommandTemplate: Sendable {
     let hasLiteralKeys: Bool
     /// The items that are fields and their values in turn; empty for other commands.
     let pairs: Range<Int>
-    /// The items one of which is a result of `map_to_redis_hset_args`. Only a template that lacks a value otherwise has any, so
-    /// a payload that looks like such a result adds no argument to a complete command.
-    let fieldLists: [Int]
+    /// For each item that is one whole output of the rule, that output. It may be a result of `map_to_redis_hset_args`.
+    let outputs: [String?]
 
     /// Whether an error about a number may be one about the key's value.
     var readsStoredNumber: Bool { name.hasPrefix("INCR") || name.hasPrefix("DECR") }
@@ -40,7 +46,7 @@ struct CommandTemplate: Sendable {
         let keyCount = isScript && items.count > 2 ? Int(items[2]) : nil
         let keysEnd = keyCount.map { 3 + min($0, items.count) } ?? (hasOneKey ? 2 : items.count)
         let entryID = name == "XADD" ? items.dropFirst(2).firstIndex { $0 == "*" || $0.hasSuffix("-*") } : nil
-        let firstField = name == "HSET" || name == "HMSET" ? 2 : entryID.map { $0 + 1 }
+        let firstField = Self.firstFields[name] ?? entryID.map { $0 + 1 }
         let pairs = min(firstField ?? items.count, items.count)..<items.count
         self.items = items
         self.name = name
@@ -49,15 +55,17 @@ struct CommandTemplate: Sendable {
         self.literalCount = literalCount
         self.pairs = pairs
         hasLiteralKeys = literalCount >= min(keysEnd, items.count)
-        fieldLists = pairs.filter { index in
-            !pairs.count.isMultiple(of: 2) && (index - pairs.lowerBound).isMultiple(of: 2)
-                && Self.mayBeFunctionResult(templates[index])
-        }
+        outputs = templates.map(Self.output)
     }
 
-    /// A function's result is a whole output of the rule.
-    private static func mayBeFunctionResult(_ template: Template) -> Bool {
-        guard template.isSingleValue, let placeholder = template.placeholders.first else { return false }
-        return placeholder.kind == .value && placeholder.path.count == 1 && placeholder.path != ["payload"]
+    /// Whether Redis reads the item as an integer.
+    func takesInteger(at index: Int) -> Bool {
+        guard name != "SET" else { return index > 3 && Self.expiries.contains(items[index - 1].uppercased()) }
+        return Self.integerItems[name] == index
+    }
+
+    private static func output(_ template: Template) -> String? {
+        guard template.isSingleValue, let placeholder = template.placeholders.first else { return nil }
+        return placeholder.kind == .value && placeholder.path.count == 1 ? placeholder.path[0] : nil
     }
 }

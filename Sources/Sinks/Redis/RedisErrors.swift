@@ -25,9 +25,11 @@ enum RedisErrors {
             code: error.refusal?.code)
     }
 
-    /// - Parameter hasStoredRow: whether the command has ever succeeded.
+    /// - Parameters:
+    ///   - hasStoredRow: whether the command has ever succeeded.
+    ///   - isExpanded: whether the row has decided the number of arguments.
     static func judge(
-        _ refusal: RedisRefusal, _ stage: Stage, of command: CommandTemplate, hasStoredRow: Bool
+        _ refusal: RedisRefusal, _ stage: Stage, of command: CommandTemplate, hasStoredRow: Bool, isExpanded: Bool
     ) -> ServerError {
         let mayHaveWritten = command.isScript && stage != .queued
         let failed = mayHaveWritten ? "the script has failed" : "the server has refused the command"
@@ -37,7 +39,8 @@ enum RedisErrors {
         // Redis raises these in a script only before its first write.
         case .temporary, .connectionLimit: error.verdict = .retryable(reason: reason)
         case _ where mayHaveWritten && refusal.isFromScript: break
-        case .login, .cluster, .crossSlot, .command: error.verdict = .paused(reason: reason)
+        case .argumentCount where isExpanded: break
+        case .login, .cluster, .crossSlot, .command, .argumentCount: error.verdict = .paused(reason: reason)
         case .forbiddenKey:
             error.verdict = command.hasLiteralKeys ? .paused(reason: reason) : .obstructed(reason: reason)
         case _ where mayHaveWritten: break

@@ -6,16 +6,6 @@ import RuleEngine
 /// Renders a row into the command's arguments, as ``RecordFields``. The literal ones at the beginning, such as a script, are not
 /// stored with each row.
 final class RedisRenderer: RecordRenderer {
-    private struct Argument: Sendable {
-        let template: Template
-        /// It is one placeholder for a value, without a filter.
-        let isValue: Bool
-        /// See ``CommandTemplate/fieldLists``.
-        let mayListFields: Bool
-    }
-
-    private static var fieldListMark: StaticString { "map_to_redis_hset_args" }
-
     let command: CommandTemplate
     /// The literal items at the beginning, as ``RecordFields``.
     let beginning: [UInt8]
@@ -23,7 +13,7 @@ final class RedisRenderer: RecordRenderer {
     let showsDeliveryID: Bool
     let rowStorage = RowStorage.copy
     private let url: String
-    private let arguments: [Argument]
+    private let arguments: [CommandArgument]
 
     init(_ command: CommandTemplate, url: String, _ templates: RecordTemplates) throws(SinkFailure) {
         var templates = templates
@@ -34,11 +24,8 @@ final class RedisRenderer: RecordRenderer {
             (template.constant ?? []).withUnsafeBytes { literals.appendField($0) }
         }
         beginning = Array(literals.bytes)
-        arguments = compiled.indices.dropFirst(command.literalCount).map {
-            Argument(
-                template: compiled[$0],
-                isValue: compiled[$0].isSingleValue && compiled[$0].placeholders.first?.kind == .value,
-                mayListFields: command.fieldLists.contains($0))
+        arguments = try compiled.indices.dropFirst(command.literalCount).map { index throws(SinkFailure) in
+            try CommandArgument(command, at: index, compiled[index], templates)
         }
         showsDeliveryID = templates.placeholders.contains { $0.kind == .meta }
         self.command = command
@@ -50,45 +37,34 @@ final class RedisRenderer: RecordRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        var fieldLists = 0
+        var count = command.literalCount
         do throws(EvaluationError) {
             for argument in arguments {
-                let value = argument.isValue ? try argument.template.value(row: row, context: context) : .undefined
-                if argument.mayListFields, try appendFields(value, to: output) {
-                    fieldLists += 1
-                } else {
-                    try output.appendField { () throws(EvaluationError) in
-                        switch value.kind {
-                        case .string: output.append(value.bytes)
-                        case .integer: output.append(decimal: value.integer)
-                        // As a template's text, a float loses digits, and a list of numbers may become characters.
-                        case .float, .array: try context.arena.appendJSON(value, to: output, undefinedAs: .null)
-                        default: try argument.template.render(row: row, into: output, context: context)
-                        }
-                    }
-                }
+                count += try argument.append(row: row, use, to: output, context)
                 guard output.count - start <= context.arena.limit else { throw .memoryLimit }
             }
-            guard command.fieldLists.isEmpty || fieldLists == 1 else {
-                throw .badArgument(
-                    function: "redis",
-                    reason: "a field lacks its value, so exactly one item must be a result of map_to_redis_hset_args")
-            }
+            if !command.pairs.isEmpty { try checkPairs(items: count - command.pairs.lowerBound) }
         } catch { throw context.failure(error, in: "command_template") }
         return RenderedParts(headers: output.count - start)
     }
 
-    /// - Returns: false if the value is not a result of `map_to_redis_hset_args`.
-    private func appendFields(_ value: Value, to output: OutputBuffer) throws(EvaluationError) -> Bool {
-        let list = value.elements
-        guard !list.count.isMultiple(of: 2), list.allSatisfy(\.isText),
-            compareBytes(list[0].bytes, Value.string(Self.fieldListMark).bytes) == 0
-        else { return false }
-        guard list.count > 1 || command.pairs.count > 1 else {
+    private func checkPairs(items count: Int) throws(EvaluationError) {
+        guard count > 0 else {
             throw .badArgument(function: "redis", reason: "map_to_redis_hset_args has found no field")
         }
-        for element in list.dropFirst() { output.appendField(element.bytes) }
-        return true
+        guard count.isMultiple(of: 2) else {
+            throw .badArgument(
+                function: "redis",
+                reason: "a field lacks its value; only a rule's output of map_to_redis_hset_args(…) supplies both")
+        }
+    }
+
+    /// Whether a result of `map_to_redis_hset_args` has given the row another number of arguments than the template has.
+    func isExpanded(_ stored: Bytes) -> Bool {
+        var fields = RecordFields(stored)
+        var count = 0
+        while fields.next() != nil { count += 1 }
+        return count != arguments.count
     }
 
     func record(target: Bytes, headers: Bytes, body: Bytes) -> KeyValuePairs<String, StoredValue> {

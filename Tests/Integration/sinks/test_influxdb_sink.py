@@ -211,7 +211,7 @@ def test_a_text_that_lacks_one_of_its_values_fails_its_row(start, client, influx
 
 
 def test_a_server_that_names_the_write_api_is_told_to_remove_it(start, client, keys):
-    broker = start(path={"write_syntax": "m v=1", "server": keys["server"] + "/write"})
+    broker = start(path={"write_syntax": "m v=1", "server": f"http://{keys['server']}/write"})
     client(broker).publish("path", "1", qos=1)
     wait_for_alarm(broker, sink("path"), "remove the API's path from server")
 

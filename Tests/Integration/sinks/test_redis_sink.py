@@ -67,8 +67,8 @@ def test_each_item_is_one_argument_whatever_it_holds(start, client, server, clos
     )
     name, reader = "温度 🌡 FLUSHALL", closing(server.client(db=3))
     publisher = client(broker, name)
-    forged = ["map_to_redis_hset_args", "admin", "1"]
-    payload = json.dumps({"n": 2**53 + 1, "o": forged}).encode()
+    words = ["a", "admin", "1"]
+    payload = json.dumps({"n": 2**53 + 1, "o": words}).encode()
     publisher.publish("hash", payload, qos=1)
     payloads = [b"", b"a b", b"\r\n*1\r\n$8\r\nFLUSHALL\r\n", bytes(range(256)), "你好 😀".encode(), b"x" * 900_000]
     publisher.publish_all("list", payloads, 1)
@@ -76,16 +76,26 @@ def test_each_item_is_one_argument_whatever_it_holds(start, client, server, clos
     wait_for_counters(broker, sink("list"), success=len(payloads))
     assert reader.lrange("list", 0, -1) == payloads
     stored = reader.hgetall(f"h:{name}")
-    assert json.loads(stored.pop(b"o")) == forged
+    assert json.loads(stored.pop(b"o")) == words
     assert stored == {b"raw": payload, b"n": b"9007199254740993", b"gone": b"undefined", b"": b"a b"}
 
 
 def test_lists_and_floats_are_stored_as_json(start, client, reader):
-    broker = start(list=["RPUSH", "list", "${payload.v}"])
+    broker = start(list=["RPUSH", "list", "${payload.v}", '{"v": ${payload.v}, "s": "${$}${hex:topic}"}'])
     values = [[72, 105], [1013, 1014], [], 1e-12, 0.1234567890123, 21.5, -7, True, None]
     client(broker).publish_all("list", [json.dumps({"v": value}) for value in values], 1)
     wait_for_counters(broker, sink("list"), success=len(values))
-    assert [json.loads(stored) for stored in reader.lrange("list", 0, -1)] == values
+    stored = [json.loads(text) for text in reader.lrange("list", 0, -1)]
+    assert stored[::2] == values
+    assert stored[1::2] == [{"v": value, "s": "$6c697374"} for value in values]
+
+
+def test_a_whole_float_is_an_integer_where_redis_needs_one(start, client, reader):
+    broker = start(sum=["HINCRBY", "h", "n", "${payload.v}"], last=["SET", "k", "${payload.v}", "ex", "${payload.v}"])
+    for name in ("sum", "last"):
+        client(broker).publish_all(name, ['{"v": 200.0}', '{"v": 2.5}', '{"v": 1e300}'], 1)
+        wait_for_counters(broker, sink(name), success=1, failed=2)
+    assert (reader.hget("h", "n"), reader.get("k")) == (b"200", b"200.0")
 
 
 def test_map_to_redis_hset_args_supplies_fields_and_values(start, client, reader):
@@ -105,6 +115,60 @@ def test_map_to_redis_hset_args_supplies_fields_and_values(start, client, reader
     assert reader.hgetall("h") == fields
     assert [entry for _, entry in reader.xrange("s")] == [fields | {b"qos": b"1"}, {b"qos": b"1"}]
     assert "has found no field" in json.dumps(letters(broker, 2))
+
+
+def test_the_rule_decides_which_items_become_several_arguments(start, client, reader):
+    select = "map_to_redis_hset_args(payload.a) AS f, map_to_redis_hset_args(payload.b) AS g, g AS h, payload.at AS at"
+    select += ", coalesce(payload.at, f) AS either"
+    commands = {
+        "two": ["HSET", "two", "${f}", "${h}"],
+        "keys": ["MSET", "${f}"],
+        "list": ["RPUSH", "list", "${f}"],
+        "device": ["HSET", "device", "${at}"],
+        "mixed": ["HSET", "mixed", "${either}"],
+    }
+    broker = start(**{name: {"command_template": command, "select": select} for name, command in commands.items()})
+    payload = json.dumps({"a": {"x": 1}, "b": {"y": 2}, "at": ["map_to_redis_hset_args", "admin", "1"]})
+    for name in commands:
+        # The first row leaves each command without its arguments, which must not pause the action.
+        publish_as_one_batch(broker, client(broker), name, ['{"at": 1}', payload])
+        stored = int(name not in ("device", "mixed"))
+        wait_for_counters(broker, sink(name), success=stored, failed=2 - stored)
+    assert sorted(reader.keys()) == [b"list", b"two", b"x"]
+    assert reader.hgetall("two") == {b"x": b"1", b"y": b"2"}
+    assert (reader.get("x"), reader.lrange("list", 0, -1)) == (b"1", [b"x", b"1"])
+
+
+def test_a_row_that_is_rendered_again_expands_as_its_own_rule_said(start, client, server, reader):
+    def edit(command, select):
+        broker.write_rules("r.yaml", rule_file(server, out={"command_template": command, "select": select}))
+        broker.ask("rules reload")
+
+    call = "map_to_redis_hset_args(payload) AS f"
+    broker = start(out={"command_template": ["HSET", "h", "${f}"], "select": "payload.f AS f"})
+    publisher = client(broker)
+    publisher.publish("out", json.dumps({"f": ["map_to_redis_hset_args", "admin", "1"]}), qos=1)
+    letters(broker, 1)
+    edit(["HSET", "h", "odd", "${f}"], call)
+    publisher.publish("out", '{"letter": 1}', qos=1)
+    letters(broker, 2)
+    edit(["HSET", "h", "${f}", "old", 1], call)
+    broker.ask("sinks pause", sink("out"))
+    publisher.publish("out", '{"queued": 1}', qos=1)
+    edit(["HSET", "h", "${f}"], call)
+    broker.ask("sinks resume", sink("out"))
+    broker.ctl("dlq", "replay", check=False)
+    wait_for(lambda: reader.hlen("h") >= 2)
+    assert reader.hgetall("h") == {b"letter": b"1", b"queued": b"1"}
+
+
+def test_an_inline_test_expands_a_field_list(tmp_path):
+    action = {"server": "127.0.0.1", "command_template": ["MSET", "${f}"]}
+    test = {"input": {"topic": "t", "payload": {"a": "b"}}, "expect": {"records": [{"command": ["MSET", "a", "b"]}]}}
+    sql = 'SELECT map_to_redis_hset_args(payload) AS f FROM "t"'
+    rule = {"sql": sql, "actions": [{"redis": action}], "tests": [test]}
+    (tmp_path / "r.yaml").write_text(to_yaml({"version": 1, "rules": {"r": rule}}))
+    assert "1 passed" in run_sluice("rules", "test", tmp_path / "r.yaml").stdout
 
 
 @pytest.mark.parametrize("rules", [["+@all"], ["+incrby", "+eval"]], ids=["transactions", "rounds"])
