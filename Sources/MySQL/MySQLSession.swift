@@ -15,7 +15,7 @@ package final class MySQLSession {
     /// MariaDB and MySQL limit a statement by different variables, and a proxy may hide which of them it stands for.
     private static let variableNames = [
         "max_statement_time", "max_execution_time", "lock_wait_timeout", "innodb_lock_wait_timeout", "wait_timeout",
-        "max_allowed_packet", "sql_mode",
+        "max_allowed_packet", "sql_mode", "max_error_count",
     ]
 
     /// Those of ``variableNames`` that the server has, as they were at the login.

@@ -1,6 +1,7 @@
 import Buffers
 import Dispatcher
 import MySQL
+import Synchronization
 
 /// An action's connection, with its settings and with what is known of its table. It is dropped after a thrown error, so that the
 /// server rolls back. Confined to the worker's thread.
@@ -12,6 +13,13 @@ final class MySQLDatabase {
         let connectTimeout: Int64
         /// After it the sink abandons a statement.
         let answerTimeout: Int64
+        let history = History()
+    }
+
+    /// What one connection has learned for the later ones.
+    final class History: Sendable {
+        /// The catalog has promised more than a rollback did, as when a trigger writes to a table without transactions.
+        let hasFailedRollback = Atomic(false)
     }
 
     /// A connection as the server lists it. The id alone may be another's after a restart or a failover.
@@ -35,6 +43,8 @@ final class MySQLDatabase {
     private static let rowLockWait: Int64 = 1
     /// The milliseconds after which the catalog is read again, since tables are altered.
     private static let knowledgeLifetime: Int64 = 2000
+    /// The warnings that the server is to keep of a statement. It is MariaDB's default.
+    private static let minWarnings = 64
 
     let session: MySQLSession
     /// For a statement or its parameters, without the packet's header.
@@ -47,8 +57,6 @@ final class MySQLDatabase {
     private let tableLockWait: Int64
     private let statementLimit: Int64
     private var tableExpiry = Int64.min
-    /// A trigger writes to a table without transactions.
-    private var hasFailedRollback = false
     /// By the number of rows.
     private var statements: [Int: String] = [:]
 
@@ -67,7 +75,11 @@ final class MySQLDatabase {
         statementLimit = Int64(session.limit("max_statement_time", atMost: Double(limit) / 1000) * 1000)
         tableLockWait = Int64(session.limit("lock_wait_timeout", atMost: Double(lockSeconds))) * 1000
         // Otherwise the server would store what it can of a value that does not fit. Notes could crowd out warnings.
-        let strictness = ["sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')", "sql_notes = 0"]
+        var strictness = ["sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')", "sql_notes = 0"]
+        // Only if it is needed, since some versions of MySQL demand a privilege for it.
+        if let kept = session.variables["max_error_count"].flatMap({ Int($0) }), kept < Self.minWarnings {
+            strictness.append("max_error_count = \(Self.minWarnings)")
+        }
         try session.setLimits(
             statement: limit,
             seconds: [
@@ -84,7 +96,7 @@ final class MySQLDatabase {
         guard atOnce || MonotonicClock.milliseconds >= tableExpiry else { return }
         _ = try session.prepare(sql(rows: 1), anew: true)
         table = try MySQLTable(of: settings.statement.shape, session)
-        if hasFailedRollback { table.canRollBack = false }
+        if settings.history.hasFailedRollback.load(ordering: .relaxed) { table.canRollBack = false }
         tableExpiry = MonotonicClock.milliseconds + Self.knowledgeLifetime
     }
 
@@ -123,7 +135,7 @@ final class MySQLDatabase {
         guard session.warningCount > 0, try session.warnings().contains(where: \.error.isIncompleteRollback) else {
             return true
         }
-        hasFailedRollback = true
+        if table.canRollBack { settings.history.hasFailedRollback.store(true, ordering: .relaxed) }
         table.canRollBack = false
         return false
     }

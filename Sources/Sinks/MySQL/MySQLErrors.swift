@@ -9,7 +9,8 @@ enum MySQLErrors {
     private static let loginCodes: Set = [1044, 1045, 1049, 1129, 1130, 1251, 1698, 1820, 1862, 3118, 3159, 4151]
     /// Their messages quote only names.
     private static let namingCodes: Set = [
-        167, 1048, 1142, 1143, 1205, 1263, 1264, 1265, 1364, 1369, 1406, 1423, 1451, 1452, 3819, 4025,
+        167, 1048, 1142, 1143, 1205, 1263, 1264, 1265, 1267, 1270, 1271, 1364, 1365, 1369, 1406, 1423, 1451, 1452, 3819,
+        3988, 4025,
     ]
     /// An unknown column, table or function, whose name a procedure may have made of a value.
     private static let unknownNameCodes: Set = [1054, 1146, 1305]

@@ -7,6 +7,14 @@ struct MySQLTemplate: Sendable {
         "0": "\0", "b": "\u{8}", "n": "\n", "r": "\r", "t": "\t", "Z": "\u{1A}", "%": "\\%", "_": "\\_",
     ]
 
+    /// A word before a string that gives it a type, and what does the same for a parameter. CONCAT keeps that text:
+    /// MySQL 9.6 makes NULL of a text parameter that is cast to TIME directly.
+    private static let typedStrings = [
+        "n": "?", "_utf8": "?", "_utf8mb3": "?", "_utf8mb4": "?", "_binary": "CAST(? AS BINARY)",
+        "date": "CAST(CONCAT(?) AS DATE)", "time": "CAST(CONCAT(?) AS TIME(6))",
+        "timestamp": "CAST(CONCAT(?) AS DATETIME(6))",
+    ]
+
     /// With a `?` for each parameter.
     let sql: String
     let shape: MySQLShape
@@ -20,16 +28,21 @@ struct MySQLTemplate: Sendable {
         var tokens: [MySQLShape.Token] = []
         while let lexeme = try scanner.next() {
             guard !scanner.hasEnded else { continue }
-            let start = output.count
+            var start = output.count
+            var written = "?"
             if lexeme.kind == .space || lexeme.placeholders.isEmpty {
                 output += scanner.literal(lexeme.span)
+                written = String(decoding: output[start...], as: UTF8.self)
+            } else if lexeme.kind == .string, let typed = tokens.last.flatMap({ Self.typedStrings[$0.word] }) {
+                start = tokens.removeLast().output.lowerBound
+                parameters.append(try Self.parameter(lexeme, scanner, isTyped: true))
+                output.replaceSubrange(start..., with: typed.utf8)
             } else {
-                parameters.append(try Self.parameter(lexeme, scanner))
+                parameters.append(try Self.parameter(lexeme, scanner, isTyped: false))
                 output.append(UInt8(ascii: "?"))
             }
             guard lexeme.kind != .space else { continue }
-            let text = String(decoding: output[start...], as: UTF8.self)
-            tokens.append(MySQLShape.Token(written: text, source: lexeme.span, output: start..<output.count))
+            tokens.append(MySQLShape.Token(written: written, source: lexeme.span, output: start..<output.count))
         }
         try SQLScanner.checkBounds(output, parameterCount: parameters.count)
         sql = String(decoding: output, as: UTF8.self)
@@ -44,17 +57,22 @@ struct MySQLTemplate: Sendable {
         return String(decoding: Array(bytes[..<tuple.upperBound]) + further + bytes[tuple.upperBound...], as: UTF8.self)
     }
 
-    private static func parameter(_ lexeme: SQLScanner.Lexeme, _ scanner: SQLScanner) throws(SQLMistake)
+    /// - Parameter isTyped: the word before it is one of ``typedStrings``.
+    private static func parameter(_ lexeme: SQLScanner.Lexeme, _ scanner: SQLScanner, isTyped: Bool) throws(SQLMistake)
         -> SQLRenderer.Source
     {
         let span = lexeme.span
         let written = scanner.written(lexeme.placeholders[0])
-        let neighbours = scanner.text[..<span.lowerBound].suffix(1) + scanner.text[span.upperBound...].prefix(1)
+        let before = scanner.text[..<span.lowerBound].suffix(isTyped ? 0 : 1)
+        let neighbours = before + scanner.text[span.upperBound...].prefix(1)
         guard lexeme.kind != .other, !neighbours.contains(where: { MySQLSyntax.isWordByte($0) }) else {
+            let isHex = lexeme.kind == .string && (before.first ?? 0) | 0x20 == UInt8(ascii: "x")
             throw SQLMistake(
                 message: "\(written) is part of a name, a literal or a comment that the server runs, and only values "
                     + "can be parameters",
-                hint: "put a text in quotes, as in 'device-\(written)'; for several tables, write an action for each",
+                hint: isHex
+                    ? "for hexadecimal digits, write UNHEX(\(written))"
+                    : "put a text in quotes, as in 'device-\(written)'; for several tables, write an action for each",
                 span: lexeme.placeholders[0])
         }
         guard lexeme.kind == .string else { return SQLRenderer.Source(text: written) }

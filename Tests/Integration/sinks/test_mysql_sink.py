@@ -123,6 +123,33 @@ def test_values_are_parameters_and_keep_their_types(start, client):
     assert rows[1:] == [[name, payload.hex().upper(), *["NULL"] * 6, text, "1"] for payload in payloads[1:]]
 
 
+def test_a_string_with_a_placeholder_may_have_a_type(start, database):
+    table = "CREATE TABLE @ (at datetime(3), d date, t time, n text, u text, b blob, nothing text, blank text)"
+    values = "TIMESTAMP '${payload.d} ${payload.t}.678', date'${payload.d}', TIME '${payload.t}', N'${payload.v}'"
+    values += ", _utf8mb4 '${payload.v}', _binary'${payload.v}', 'x-${payload.null}', 'x-${payload.null:-}'"
+    cases = start(a=(table, f"INSERT INTO @ VALUES ({values})"))
+    good = {"d": "2026-01-02", "t": "03:04:05", "v": "温度", "null": None}
+    before = status(database, "Com_stmt_execute")
+    cases.send("a", [json.dumps(good)] * 16, success=16)
+    assert status(database, "Com_stmt_execute") - before < 8
+    cases.send("a", [json.dumps(row) for row in (good | {"d": "soon"}, good)], success=17, failed=1)
+    stored = cases.sql("a", "SELECT DISTINCT * FROM @").split("\t")
+    assert stored == ["2026-01-02 03:04:05.678", "2026-01-02", "03:04:05", "温度", "温度", "温度", "x-null", "x-"]
+
+
+def test_quotes_keep_the_server_from_converting_a_value(start):
+    table = "CREATE TABLE @ (v varchar(8))"
+    cases = start(
+        key=(table + "// INSERT INTO @ VALUES ('007'), ('7')", "DELETE FROM @ WHERE v = '${payload.v}'"),
+        float=(table, "INSERT INTO @ VALUES ('${payload.v}')"),
+        default=(table, "INSERT INTO @ VALUES (IFNULL(${payload.v}, '0'))"),
+    )
+    cases.send("key", ['{"v": 7}'], success=1)
+    cases.send("float", ['{"v": 116.397128}', '{"v": "007"}'], success=1, failed=1)
+    cases.send("default", ['{"v": "007"}'], success=1)
+    assert [cases.sql(name, "SELECT v FROM @") for name in ("key", "float", "default")] == ["007"] * 3
+
+
 def test_a_default_of_true_or_false_is_a_boolean(start):
     values = "${payload.b:-false}, ${payload.t:-true}, '${payload.b:-false}'"
     table = "CREATE TABLE @ (arrival serial, b boolean, t text, q text)"
@@ -192,6 +219,34 @@ def test_no_value_is_cut_or_replaced_without_a_dead_letter(start):
         assert sorted(cases.sql(name, "SELECT v FROM @").split()) == ["b", "c", "é"]
     # More duplicates than the server keeps warnings of.
     cases.send("ignoring", ["b"] * 100 + ["also too long", "d"], success=104, unaffected=100, failed=3)
+
+
+def test_a_server_that_keeps_no_warnings_cuts_no_value(start, database):
+    with setting(database, "max_error_count", 0):
+        cases = start(a=("CREATE TABLE @ (v varchar(3))", "INSERT IGNORE INTO @ VALUES (${payload})"))
+        cases.send("a", ["too long", "b"], success=1, failed=1)
+    assert cases.sql("a", "SELECT v FROM @") == "b"
+
+
+def test_an_error_that_quotes_no_value_is_shown_whole(start):
+    table = "CREATE TABLE @ (v varchar(8) CHARACTER SET latin1)// INSERT INTO @ VALUES ('a')"
+    cases = start(a=(table, "UPDATE @ SET v = v WHERE v = ${payload}"))
+    cases.send("a", ["😀", "a"], success=1, failed=1)
+    (group,) = wait_for(lambda: cases.broker.ask("dlq list"))
+    assert "latin1_swedish_ci" in group["error"]
+
+
+@pytest.mark.parametrize("database", [MariaDB], indirect=True)
+def test_an_incomplete_rollback_repeats_rows_only_once(start, database):
+    """MySQL refuses such a trigger."""
+    trigger = """CREATE TABLE @_log (n int) ENGINE = MyISAM//
+        CREATE TRIGGER @ AFTER INSERT ON @ FOR EACH ROW INSERT INTO @_log VALUES (NEW.n)"""
+    cases = start(a=(f"{NUMBERS}// {trigger}", INSERT))
+    cases.send("a", [1, 2, "bad", 3], success=3, failed=1)
+    end_connections(database)
+    cases.send("a", [4, 5, "bad", 6], success=6, failed=2)
+    assert cases.numbers("a") == [1, 2, 3, 4, 5, 6]
+    assert cases.sql("a", "SELECT group_concat(n ORDER BY n) FROM @_log") == "1,1,2,2,3,4,5,6"
 
 
 def test_a_number_that_is_compared_with_text_changes_no_other_row(start):
@@ -509,7 +564,7 @@ def test_mistakes_in_the_statement_are_reported_at_their_places(tmp_path):
     mistakes = [
         ("INSERT INTO `t_${topic}` VALUES (1)", "${topic}", "inside a quoted name"),
         ("INSERT INTO t_${topic} VALUES (1)", "${topic}", "part of a name"),
-        ("INSERT INTO t VALUES (x'${payload}')", "${payload}", "part of a name, a literal"),
+        ("INSERT INTO t VALUES (x'${payload}')", "${payload}", "write UNHEX(${payload})"),
         ("SELECT /*! ${topic} */", "${topic}", "a comment that the server runs"),
         ("INSERT INTO t VALUES ('?', 1--?)", "?)", "has no value"),
         ("INSERT DELAYED INTO t VALUES (1)", "DELAYED", "before it has stored it"),
