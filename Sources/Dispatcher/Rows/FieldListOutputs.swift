@@ -14,19 +14,9 @@ package struct FieldListOutputs: Sendable {
 
     init(stored: Bytes) { self.stored = stored.isEmpty ? [] : Array(stored) }
 
-    /// They are the outputs whose type follows that of the function: a call, another name for one, or a `CASE` that has one in
-    /// every branch. So the statement is typed twice, with functions of two types in its place.
     package init(ofSQL sql: String) {
-        guard sql.firstRange(of: Self.function.description) != nil else {
-            stored = []
-            return
-        }
-        func outputs(_ kind: CompiledRule.OutputKind, calling function: String) -> Set<String> {
-            let kinds = CompiledRule.outputKinds(ofSQL: sql.replacing(Self.function.description, with: function))
-            return Set(kinds.filter { $0.value == kind }.keys)
-        }
         let output = OutputBuffer()
-        for name in outputs(.text, calling: "str").intersection(outputs(.scalar, calling: "bool")).sorted() {
+        for name in CompiledRule.outputs(ofSQL: sql, calling: Self.function.description).sorted() {
             output.append(counted: name)
         }
         stored = Array(output.bytes)

@@ -48,6 +48,37 @@ extension CompiledRule {
 
     /// The outputs whose text is JSON already: results of `json_encode`, and the whole payload under another name.
     package static func jsonTextOutputs(ofSQL sql: String) -> Set<String> {
+        func isJSONText(_ value: Expression, _ names: Set<String>) -> Bool {
+            switch value.kind {
+            case .reference(let path): path.steps.isEmpty && (path.name == "payload" || names.contains(path.name))
+            case .call(let name, _, _) where Expression.functionName(name) == "json_encode": true
+            case .call(let name, let arguments, _):
+                Expression.functionName(name).hasPrefix("coalesce") && arguments.contains { isJSONText($0, names) }
+            case .choice(_, let branches, let otherwise):
+                (branches.map(\.then) + [otherwise].compactMap { $0 }).contains { isJSONText($0, names) }
+            default: false
+            }
+        }
+        return aliases(ofSQL: sql, where: isJSONText)
+    }
+
+    /// The outputs that are certain to be results of a function: a call, another name for one, or a `CASE` that has one in
+    /// every branch.
+    package static func outputs(ofSQL sql: String, calling function: String) -> Set<String> {
+        func isResult(_ value: Expression, _ names: Set<String>) -> Bool {
+            switch value.kind {
+            case .reference(let path): path.steps.isEmpty && names.contains(path.name)
+            case .call(let name, _, _): Expression.functionName(name) == function
+            case .choice(_, let branches, let otherwise?):
+                (branches.map(\.then) + [otherwise]).allSatisfy { isResult($0, names) }
+            default: false
+            }
+        }
+        return aliases(ofSQL: sql, where: isResult)
+    }
+
+    /// - Parameter matches: also gets the earlier aliases that match.
+    private static func aliases(ofSQL sql: String, where matches: (Expression, Set<String>) -> Bool) -> Set<String> {
         let fields: [Field] =
             switch Parser.parse(sql).statement?.body {
             case .select(let list)?: list
@@ -55,22 +86,11 @@ extension CompiledRule {
             case nil: []
             }
         var names: Set<String> = []
-        func isJSONText(_ value: Expression) -> Bool {
-            switch value.kind {
-            case .reference(let path): path.steps.isEmpty && (path.name == "payload" || names.contains(path.name))
-            case .call(let name, _, _) where Expression.functionName(name) == "json_encode": true
-            case .call(let name, let arguments, _):
-                Expression.functionName(name).hasPrefix("coalesce") && arguments.contains(where: isJSONText)
-            case .choice(_, let branches, let otherwise):
-                (branches.map(\.then) + [otherwise].compactMap { $0 }).contains(where: isJSONText)
-            default: false
-            }
-        }
         for field in fields {
             guard case .expression(let value) = field.value, let alias = field.alias, alias.steps.isEmpty else {
                 continue
             }
-            if isJSONText(value) { names.insert(alias.name) } else { names.remove(alias.name) }
+            if matches(value, names) { names.insert(alias.name) } else { names.remove(alias.name) }
         }
         return names
     }
