@@ -175,13 +175,17 @@ final class QueryPool<Server: Database>: Sendable {
     }
 
     private func finish(_ result: Result<[DatabaseRow], DatabaseError>, _ done: Completion) {
+        let result = result.mapError { error in
+            guard hasPassword, error.concernsValue else { return error }
+            return DatabaseError(error.kind, "the error is not shown, since it may quote a password")
+        }
         switch result {
         case .success: succeeded()
         // It says nothing about the database: the client library may have refused it.
         case .failure(let error) where error.kind == .parameter || error.kind == .request:
-            let cause = hasPassword ? "not shown, since it may quote a password" : error.description.escaped
             lines.warning(
-                "The query for \(Server.title) fails with a client's values.", metadata: ["error": "\(cause)"])
+                "The query for \(Server.title) fails with a client's values.",
+                metadata: ["error": "\(error.description.escaped)"])
         case .failure(let error) where error.kind == .data:
             lines.warning(
                 "A row in \(Server.title) does not match the query.",

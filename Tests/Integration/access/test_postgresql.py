@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.access import suback
-from support.access_databases import BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE, PostgresStore, login
+from support.access_databases import BAD_PASSWORD, NOT_AUTHORIZED, PLAIN, UNAVAILABLE, PostgresStore, alarm_text, login
 from support.broker import free_port, run_sluice
 from support.cluster import alarms
 from support.importing import Imported
@@ -61,6 +61,29 @@ def test_an_error_in_a_row_denies_only_its_user(sluice, database):
     node = sluice(config={"authentication": [entry]}, env=database.environment)
     assert [login(node, name) for name in ("bob", "ada")] == [0x88, 0]
     node.wait_for_output("does not match the query")
+
+
+def test_an_error_that_may_quote_a_password_is_not_shown(sluice, database):
+    query = "SELECT 'pw' AS password WHERE lower(${password})::int = 1"
+    node = PostgresStore(database).start(sluice, authenticator(database, "", query=query))
+    assert login(node, "ada", "canary") == UNAVAILABLE
+    node.wait_for_output("does not match the query")
+    assert "canary" not in node.output
+    wait_for(lambda: "may quote a password" in alarm_text(node))
+
+
+def test_a_column_that_is_not_read_may_differ_in_the_second_run(sluice, database):
+    query = "SELECT 'pw' AS password, random() WHERE ${username} = 'ada' OR ${cert_common_name} = 'ada'"
+    entry = authenticator(database, "", query=query, password_hash_algorithm=PLAIN)
+    assert login(PostgresStore(database).start(sluice, entry), "ada") == 0
+
+
+def test_a_query_runs_once_if_it_takes_a_lacking_value_as_empty(sluice, database):
+    store = PostgresStore(database)
+    table = store.table("name text, password text", [("", "pw")])
+    query = f"DELETE FROM {table} WHERE name=COALESCE(${{username}}, '') RETURNING password"
+    node = store.start(sluice, authenticator(database, "", query=query, password_hash_algorithm=PLAIN))
+    assert [login(node, None), login(node, None)] == [0, BAD_PASSWORD]
 
 
 def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, database, users):

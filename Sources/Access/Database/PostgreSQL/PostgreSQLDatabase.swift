@@ -56,19 +56,27 @@ struct PostgreSQLLookup: DatabaseQuery {
     {
         let check = GrantCheck(purpose, template.placeholders, parameters)
         let found = try run(parameters, on: connection, deadline: deadline)
-        guard check.lacksValue, found.contains(where: check.grants) else { return found }
+        // The query may have side effects, so it is repeated only if its result can differ.
+        let mayDiffer = parameters.indices.contains {
+            check.strictParameters[$0] == nil && !template.coalesced.contains($0)
+        }
+        guard mayDiffer, found.contains(where: check.grants) else { return found }
         let strict = try run(check.strictParameters, on: connection, deadline: deadline)
         guard let (kept, hasIgnored) = check.confirm(found, by: strict) else { throw check.lackingValueError }
         if hasIgnored { check.logLackingValue(in: PostgreSQLServer.title, lines) }
         return kept
     }
 
+    /// With only the columns that are read, since another one may differ between two runs.
     private func run(_ parameters: [[UInt8]?], on connection: PostgreSQLConnection, deadline: Int64)
         throws(DatabaseError) -> [DatabaseRow]
     {
-        do { return try connection.rows(of: statement, parameters, deadline: deadline) } catch {
+        let rows: [DatabaseRow]
+        do { rows = try connection.rows(of: statement, parameters, deadline: deadline) } catch {
             throw DatabaseError(error)
         }
+        let columns = purpose.columns
+        return rows.map { $0.filter { columns.contains($0.key) } }
     }
 
     func rule(in row: DatabaseRow) -> DatabaseRow {

@@ -2,6 +2,8 @@
 struct PostgreSQLTemplate: Sendable {
     let sql: String
     let placeholders: [Template.Placeholder]
+    /// The indices of those in `COALESCE(…, '')`, for which NULL and `''` give the same result.
+    let coalesced: Set<Int>
 
     /// Quotes directly around a placeholder are removed. [EMQX strip_double_quote]
     init(_ query: QueryText) throws(AccessFailure) {
@@ -29,6 +31,8 @@ struct PostgreSQLTemplate: Sendable {
         }
         self.sql = String(decoding: sql, as: UTF8.self)
         self.placeholders = placeholders
+        let numbers = self.sql.matches(of: #/(?i)\bcoalesce\s*\(\s*\$(\d+)\s*,\s*''\s*\)/#).compactMap { Int($0.1) }
+        coalesced = Set(numbers.map { $0 - 1 })
     }
 
     private static func endsInString(_ sql: ArraySlice<UInt8>) -> Bool {
