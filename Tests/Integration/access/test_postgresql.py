@@ -73,9 +73,27 @@ def test_an_error_that_may_quote_a_password_is_not_shown(sluice, database):
 
 
 def test_a_column_that_is_not_read_may_differ_in_the_second_run(sluice, database):
-    query = "SELECT 'pw' AS password, random() WHERE ${username} = 'ada' OR ${cert_common_name} = 'ada'"
+    query = "SELECT 'pw' AS password, random() FROM text('ada') name WHERE name IN (${username}, ${cert_common_name})"
     entry = authenticator(database, "", query=query, password_hash_algorithm=PLAIN)
     assert login(PostgresStore(database).start(sluice, entry), "ada") == 0
+
+
+@pytest.mark.parametrize(
+    ("condition", "code"),
+    [
+        ("${username} = name", BAD_PASSWORD),
+        ("lower(name) = LOWER( ${username}::text )", BAD_PASSWORD),
+        ("name IN ('$all', ${username})", BAD_PASSWORD),
+        ("${username} <> 'root'", 0),
+        ("${username} NOT IN ('root')", 0),
+        ("${username} = ''", 0),
+        ("'a/' || ${username} = 'a/' || name", 0),
+    ],
+)
+def test_a_lacking_value_is_empty_unless_a_column_has_to_equal_it(sluice, database, condition, code):
+    query = f"SELECT 'pw' AS password FROM text('') name WHERE {condition}"
+    entry = authenticator(database, "", query=query, password_hash_algorithm=PLAIN)
+    assert login(PostgresStore(database).start(sluice, entry), None) == code
 
 
 def test_a_query_runs_once_if_it_takes_a_lacking_value_as_empty(sluice, database):

@@ -56,12 +56,12 @@ struct PostgreSQLLookup: DatabaseQuery {
     {
         let check = GrantCheck(purpose, template.placeholders, parameters)
         let found = try run(parameters, on: connection, deadline: deadline)
-        // The query may have side effects, so it is repeated only if its result can differ.
-        let mayDiffer = parameters.indices.contains {
-            check.strictParameters[$0] == nil && !template.coalesced.contains($0)
+        // Elsewhere a released query may rely on `''`, as in `${username} <> 'root'`.
+        let withNulls = parameters.indices.map {
+            template.compared.contains($0) ? check.strictParameters[$0] : parameters[$0]
         }
-        guard mayDiffer, found.contains(where: check.grants) else { return found }
-        let strict = try run(check.strictParameters, on: connection, deadline: deadline)
+        guard withNulls.contains(nil), found.contains(where: check.grants) else { return found }
+        let strict = try run(withNulls, on: connection, deadline: deadline)
         guard let (kept, hasIgnored) = check.confirm(found, by: strict) else { throw check.lackingValueError }
         if hasIgnored { check.logLackingValue(in: PostgreSQLServer.title, lines) }
         return kept

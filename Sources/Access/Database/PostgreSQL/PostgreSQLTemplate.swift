@@ -2,8 +2,8 @@
 struct PostgreSQLTemplate: Sendable {
     let sql: String
     let placeholders: [Template.Placeholder]
-    /// The indices of those in `COALESCE(…, '')`, for which NULL and `''` give the same result.
-    let coalesced: Set<Int>
+    /// The indices of those that a column has to equal. A value that the client lacks would find the rows with `''` there.
+    let compared: Set<Int>
 
     /// Quotes directly around a placeholder are removed. [EMQX strip_double_quote]
     init(_ query: QueryText) throws(AccessFailure) {
@@ -31,8 +31,18 @@ struct PostgreSQLTemplate: Sendable {
         }
         self.sql = String(decoding: sql, as: UTF8.self)
         self.placeholders = placeholders
-        let numbers = self.sql.matches(of: #/(?i)\bcoalesce\s*\(\s*\$(\d+)\s*,\s*''\s*\)/#).compactMap { Int($0.1) }
-        coalesced = Set(numbers.map { $0 - 1 })
+        compared = Self.comparedParameters(in: self.sql)
+    }
+
+    /// Finds `column = $1`, `$1 = column` and `column IN ($1, …)`, also through a cast, `lower`, `upper` or `trim`.
+    private static func comparedParameters(in sql: String) -> Set<Int> {
+        let plain = sql.lowercased().replacing(#/\s+/#, with: " ").replacing(#/ ?:: ?\w+/#, with: "")
+            .replacing(#/(?:lower|upper|trim) ?\( ?([^()]*?) ?\)/#) { String($0.1) }
+        let right = plain.matches(of: #/[\w")] ?= ?(\$\d+)(?!\d| ?\|\|)/#).map(\.1)
+        let left = plain.matches(of: #/(\|\| ?)?(\$\d+) ?= ?[^ '$\d]/#).filter { $0.1 == nil }.map(\.2)
+        let lists = plain.matches(of: #/( not)? in ?\(([^()]*)\)/#).filter { $0.1 == nil }
+            .flatMap { $0.2.replacing(" ", with: "").split(separator: ",") }
+        return Set((right + left + lists).compactMap { $0.first == "$" ? Int($0.dropFirst()) : nil }.map { $0 - 1 })
     }
 
     private static func endsInString(_ sql: ArraySlice<UInt8>) -> Bool {
