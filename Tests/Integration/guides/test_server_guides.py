@@ -51,7 +51,7 @@ def store_first_rows(sluice, heading, server):
     for statement in blocks("databases", "sql", heading):
         server.sql(statement)
     broker = sluice(rules={"readings.yaml": database_example(heading, server)}, env=server.environment)
-    assert "1 passed" in run(blocks("databases", "sh")[0], broker)[0]
+    assert re.search(r"[12] passed, 0 failed", run(blocks("databases", "sh")[0], broker)[0])
     return broker
 
 
