@@ -52,6 +52,8 @@ class ServerProcess:
         """It accepts connections meanwhile, and answers nothing."""
         self.process.send_signal(signal.SIGSTOP)
         try:
+            # Its other threads run on until one has been scheduled to take the signal.
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             yield
         finally:
             self.process.send_signal(signal.SIGCONT)
