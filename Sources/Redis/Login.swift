@@ -2,7 +2,7 @@ import ConfigSchema
 
 /// Logs in, selects the database, and finds out what kind of server it is.
 ///
-/// `HELLO` tells the mode and the role without needing a permission. `ROLE` stands in for it before Redis 6. A server that
+/// `HELLO` tells the mode and the role without needing a permission. `ROLE` replaces it before Redis 6. A server that
 /// answers neither is taken for a proxy, and gets no transactions, since it may send all their keys to one shard.
 struct Login: Greeting {
     private enum Step { case auth, hello, role, select, ping, multi, exec }

@@ -3,7 +3,7 @@ import Sinks
 
 /// An action that is defined in its rule, with the keys of the action, of its connector and of their `parameters` side by side.
 struct InlineAction {
-    /// Where a key stands in the named form.
+    /// The position of a key in the named form.
     enum Place: CaseIterable {
         case action, parameters, connector, connectorParameters
 
