@@ -1,9 +1,10 @@
 """Every text has a Chinese translation."""
 
 import re
+from collections import Counter
 
 from support.broker import ROOT
-from translations import CHINESE, FOLDER, PLACEHOLDER, used_texts
+from translations import CHINESE, ENTRIES, FOLDER, PLACEHOLDER, used_texts
 
 
 def test_every_text_is_translated_and_every_translation_is_used():
@@ -11,6 +12,10 @@ def test_every_text_is_translated_and_every_translation_is_used():
     assert used
     assert used - CHINESE.keys() == set()
     assert CHINESE.keys() - used == set()
+
+
+def test_no_text_is_translated_twice():
+    assert [text for text, count in Counter(text for text, _ in ENTRIES).items() if count > 1] == []
 
 
 def test_translations_have_the_placeholders_of_their_texts():

@@ -16,7 +16,12 @@ def literal(source: str) -> str:
     return ast.literal_eval(source) if source[0] in "\"'" else source
 
 
-CHINESE = {literal(key): literal(text) for key, text in ENTRY.findall((FOLDER / "locales/zh.js").read_text())}
+ENTRIES = [
+    (literal(key), literal(text))
+    for path in sorted((FOLDER / "locales/zh").glob("*.js"))
+    for key, text in ENTRY.findall(path.read_text())
+]
+CHINESE = dict(ENTRIES)
 
 
 def used_texts() -> set[str]:
