@@ -212,6 +212,9 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "Setup", dependencies: ["NodeConfig", "ConfigSchema", "Cryptography", "TLS", "CSSL"],
+            swiftSettings: unoptimised),
+        .target(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
@@ -251,7 +254,7 @@ let package = Package(
                 "Access",
                 "Buffers",
                 "CHangUp", "JSONTree", "Bench", "MQTTClient", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec",
-                "Topics", "RowQueue",
+                "Topics", "RowQueue", "Setup",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

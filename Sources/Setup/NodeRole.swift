@@ -1,0 +1,4 @@
+/// What `sluice init` sets a server up as.
+package enum SetupRole: String, CaseIterable, Sendable {
+    case single, core, replicant
+}
