@@ -438,26 +438,41 @@ debian-13: ## run `make run` and `make test` on HEAD in a new Debian 13 root (ne
 	@scripts/setup.sh debian-13
 	scripts/debian-root.sh trixie
 
-.PHONY: soak
-soak: test-build $(VENV)/ready ## the long runs: full-size tests, new seeds, an upgrade, fault rounds, fuzzing, a debug build, sanitizers, Debian 13 (hours)
-	@scripts/setup.sh install image-root image
+SOAK_PARTS := soak-integration soak-browser test-upgrade chaos durability check-counts soak-fuzz soak-seeds \
+    simulation-coverage planted-faults soak-debug check-consumer sanitize-thread sanitize-address debian-13
+PARTS ?= $(SOAK_PARTS)
+RESUME ?=
+SOAK_SEEDS ?= 5000
+SOAK_RESULTS ?= .build-soak
+SOAK_RUN := $(PYTHON) scripts/soak.py run $(SOAK_RESULTS) $(if $(RESUME),--resume)
+
+# The seeds have a clock of their own, so they use the CPU time that the other parts leave idle.
+.PHONY: soak soak-integration soak-browser soak-seeds soak-fuzz soak-debug sanitize-thread sanitize-address
+soak: test-build $(VENV)/ready ## the long runs, for hours, and a table of their results (PARTS="chaos soak-fuzz"; RESUME=1 skips those that passed)
+	@$(WITH_IDLE_WORK) --idle "$(SOAK_RUN) $(filter soak-seeds,$(PARTS))" $(SOAK_RUN) $(filter-out soak-seeds,$(PARTS))
+	@$(PYTHON) scripts/soak.py report $(SOAK_RESULTS) $(PARTS)
+
+soak-integration:
+	@scripts/setup.sh install image-root image package
 	@scripts/fetch-server.sh minio
 	@scripts/fetch-server.sh mysql
-	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
+	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) Tests/Integration -n 6 --dist worksteal $(PYTEST_ARGS)
+
+soak-browser:
 	@scripts/setup.sh browser
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
-	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 4999)) $(KNOWN_FAILURES) --new-seeds
-	@$(MAKE) simulation-coverage planted-faults
-	@$(MAKE) check-counts
-	@$(MAKE) test-upgrade
-	@$(MAKE) chaos
-	@$(MAKE) durability
+
+soak-seeds:
+	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + $(SOAK_SEEDS) - 1)) $(KNOWN_FAILURES) --new-seeds
+
+soak-fuzz:
 	@$(MAKE) fuzz FUZZ_SECONDS=300
+
+soak-debug:
 	@$(MAKE) check FILTER=
-	@$(MAKE) check-consumer
-	@$(MAKE) sanitize SANITIZER=thread
-	@$(MAKE) sanitize SANITIZER=address
-	@$(MAKE) debian-13
+
+sanitize-thread sanitize-address: sanitize-%:
+	@$(MAKE) sanitize SANITIZER=$*
 
 .PHONY: clean
 clean: ## remove what was built and what the broker stored in data/
