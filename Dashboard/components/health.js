@@ -45,7 +45,23 @@ export function healthNotice(health, heading) {
   return element;
 }
 
-/** For a list's `filterBar`. */
+/**
+ * For the `states` of a `listTable`.
+ * @returns {import("./state-filter.js").States<{ health: Health }>}
+ */
+export function byHealth() {
+  return { name: "health", labels: healthStates(), of: ({ health }) => health.state };
+}
+
+/**
+ * For a column's `sort`: the worst first.
+ * @param {{ health: Health }} row
+ */
+export function healthRank({ health }) {
+  return Object.keys(healthStates()).indexOf(health.state);
+}
+
+/** For the `filterBar` of a list that the node filters. */
 export function healthFilter() {
   const states = Object.entries(healthStates()).map(([state, [, label]]) => [state, label]);
   return select([["", t("Any health")], ...states], "", { name: "health", "aria-label": t("Health") });

@@ -79,6 +79,7 @@ export function badge(tone, text) {
 export function liveRegion(signal, load, view, interval = 3000) {
   const [warning, content] = [h("div"), h("div", { class: "stack" }, loadingState())];
   let updatedAt = 0;
+  let redraw = () => {};
   const refresh = poll(
     signal,
     interval,
@@ -87,7 +88,8 @@ export function liveRegion(signal, load, view, interval = 3000) {
       run.throwIfAborted();
       updatedAt = Date.now();
       patch(warning);
-      patch(content, view(data));
+      redraw = () => patch(content, view(data));
+      redraw();
     },
     (error) => {
       if (!updatedAt) return patch(content, errorState(error, refresh));
@@ -95,7 +97,7 @@ export function liveRegion(signal, load, view, interval = 3000) {
       patch(warning, notice("warning", `${messageOf(error)} ${age}`));
     },
   );
-  return { element: h("div", { class: "stack" }, warning, content), refresh };
+  return { element: h("div", { class: "stack" }, warning, content), refresh, redraw: () => redraw() };
 }
 
 /**

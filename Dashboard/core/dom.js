@@ -61,20 +61,51 @@ export function replace(parent, ...children) {
 /**
  * Makes an element's children equal to the given ones, keeping the nodes that exist, so that focus, scrolling and
  * selection survive a refresh. The given nodes may be discarded: their handlers must not refer to them.
+ * Children are matched by position, or by their `data-key`, so that the focus follows a row that moves.
  * @param {Node} parent
  * @param {Child[]} children
  */
 export function patch(parent, ...children) {
   const wanted = nodes(children);
+  if (wanted.length && wanted.every((node) => keyOf(node) != null)) arrange(parent, wanted);
   const present = [...parent.childNodes];
   for (const surplus of present.slice(wanted.length)) surplus.remove();
   wanted.forEach((node, index) => {
     const old = present[index];
+    if (old === node) return;
     if (!old) parent.appendChild(node);
     else if (old.nodeName !== node.nodeName) old.replaceWith(node);
     else if (old instanceof Element && node instanceof Element) patchElement(old, node);
     else if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue;
   });
+}
+
+/** @param {Node} node */
+function keyOf(node) {
+  return node instanceof Element ? node.getAttribute("data-key") : null;
+}
+
+/**
+ * Gives a parent one child for each of the wanted ones: the present child with its key, or else the wanted one itself.
+ * @param {Node} parent
+ * @param {Node[]} wanted
+ */
+function arrange(parent, wanted) {
+  const focused = document.activeElement;
+  const present = new Map([...parent.childNodes].map((node) => [keyOf(node), node]));
+  const chosen = wanted.map((node) => {
+    const old = present.get(keyOf(node));
+    present.delete(keyOf(node));
+    return old ?? node;
+  });
+  const staying = new Set(chosen);
+  for (const node of [...parent.childNodes]) if (!staying.has(node)) node.remove();
+  chosen.forEach((node, index) => {
+    const occupant = parent.childNodes[index] ?? null;
+    if (occupant !== node) parent.insertBefore(node, occupant);
+  });
+  // Moving an element takes the focus from it.
+  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
 /**

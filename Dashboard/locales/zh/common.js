@@ -476,4 +476,12 @@ export default {
   "{seconds} s": "{seconds} 秒",
   "{time} ahead": "快 {time}",
   "{time} behind": "慢 {time}",
+
+  // Sorting and filtering
+  All: "全部",
+  "Filter by state": "按状态筛选",
+  "None is in this state.": "没有处于此状态的条目。",
+  "Only the first {n} are listed, counted and sorted.": "仅列出、统计和排序了前 {n} 条。",
+  "This list is not sorted, because it has more than {n} entries. Narrow it with a filter.":
+    "列表超过 {n} 条，因此没有排序。请用筛选条件缩小范围。",
 };
