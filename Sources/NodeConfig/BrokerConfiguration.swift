@@ -74,14 +74,14 @@ package struct BrokerConfiguration: Sendable {
 
         let health = keys.group("health", doc: "Health checks for load balancers and supervisors.")
         healthListen = health.declare(
-            "listen", .bindAddress,
+            "listen", .bindAddress, emqx: .absent,
             doc:
                 "The HTTP address for `/healthz` (the process responds) and `/readyz` (503 when clients should use another node), "
                 + "without authentication; disabled by default.")
 
         let prometheus = keys.group("prometheus", doc: "Prometheus metrics.")
         prometheusListen = prometheus.declare(
-            "listen", .bindAddress,
+            "listen", .bindAddress, emqx: .absent,
             doc:
                 "The HTTP address for `/metrics`, without authentication; disabled by default. It may be the same as `health.listen`."
         )

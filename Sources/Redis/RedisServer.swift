@@ -37,6 +37,7 @@ package struct RedisServer: Sendable {
     /// Declares the connection keys of an authenticator or an authorization source.
     package init(_ keys: KeySection) {
         for field in RedisFields.all { keys.accept(field) }
+        keys.markAbsentInEMQX(RedisFields.sentinelUsername.name, RedisFields.sentinelPassword.name)
         keys.check(RedisFields.check)
         let tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true)
         self.init(keys.values ?? .defaults, tls: tls)

@@ -9,7 +9,7 @@ import Testing
         var folder = URL(fileURLWithPath: #filePath)
         for _ in 0..<3 { folder.deleteLastPathComponent() }
         let page = try String(contentsOf: folder.appendingPathComponent("docs/reference/config.md"), encoding: .utf8)
-        #expect(page == ConfigReference.markdown(), "run `make config-page`")
+        #expect(page == ConfigPage.markdown(), "run `make config-page`")
     }
 
     @Test(arguments: [
@@ -20,6 +20,12 @@ import Testing
         "auto_subscribe.topics[].qos",
     ])
     func `keys of every kind are there`(path: String) { #expect(paths.contains(path)) }
+
+    @Test func `a key that all listeners have is listed once`() {
+        let lines = ConfigPage.markdown().split(separator: "\n").filter { $0.contains("`max_connections`") }
+        #expect(lines.count == 1)
+        #expect(lines.allSatisfy { $0.hasPrefix("| `max_connections` | all |") })
+    }
 
     @Test func `every key says what it is`() {
         for row in ConfigReference.sections.flatMap(\.rows) where row.field.noEffect == nil {

@@ -107,7 +107,7 @@ struct FieldTests {
                 "5:1 KEY002 unknown key \"ordr\" in connectors.http.c; did you mean \"order\"?",
                 "6:8 KEY003 connectors.http.c.order takes one of none, client, topic, not \"clients\"; did you mean \"client\"?",
                 "7:9 KEY003 connectors.http.c.enable takes true or false, not \"yes\"",
-                "8:10 YAML005 connectors.http.c.headers takes a mapping of names to a string, not a list",
+                "8:10 YAML005 connectors.http.c.headers takes a mapping of names to strings, not a list",
                 "9:9 KEY006 connectors.http.c.oauth2 is not supported yet; remove it",
                 "10:11 YAML005 connectors.http.c.tags.2 takes a string, not a mapping",
                 "11:8 YAML005 connectors.http.c.retry takes a mapping, not 5",

@@ -28,6 +28,7 @@ package struct AuthorizationSettings: Sendable {
             doc: "Whether a client is disconnected when an action is denied.")
 
         keys.accept(IgnoredField("node_cache", because: "decisions are cached per connection"))
+        keys.markAbsentInEMQX("node_cache")
         let cache = keys.group("cache", doc: "The per-connection cache of decisions.")
         caches = cache.declare("enable", .bool, default: true, doc: "Whether decisions are cached.")
         cacheSize = cache.declare("max_size", .int(1...65_536), default: 32, doc: "Maximum entries per client.")

@@ -1,4 +1,5 @@
 import ConfigSchema
+import MySQL
 
 /// What a query looks up.
 enum QueryPurpose {
@@ -60,7 +61,7 @@ struct QuerySettings<Server: Database>: Sendable {
         poolSize = keys.declare("pool_size", .int(1...256), default: 8, doc: "Maximum connections, opened on demand.")
         timeout = keys.declare(
             "query_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5),
-            emqx: .absent,
+            emqx: purpose == .login && Server.self is MySQLServer.Type ? .same : .absent,
             doc: "Query timeout, including the time spent queued and connecting.")
     }
 }

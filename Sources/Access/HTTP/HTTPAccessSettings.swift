@@ -39,5 +39,6 @@ struct HTTPAccessSettings: Sendable {
             IgnoredField("pool_type", because: "any free connection is used"),
             IgnoredField("max_retries", because: "requests are not retried"),
             IgnoredField("retry_interval", because: "requests are not retried"))
+        keys.markAbsentInEMQX("max_inactive", "pool_type")
     }
 }

@@ -47,6 +47,7 @@ package struct ClientTLSSettings: Sendable {
         for name in ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"] {
             keys.accept(IgnoredField(name, because: "it applies only to Erlang's TLS"))
         }
+        keys.markAbsentInEMQX("middlebox_comp_mode")
     }
 }
 

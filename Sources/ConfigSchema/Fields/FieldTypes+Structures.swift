@@ -1,8 +1,16 @@
 extension FieldType {
+    /// `strings` for `a string`; nil unless the expectation is an article and one noun.
+    private var plural: String? {
+        let words = expectation.split(separator: " ")
+        guard words.count == 2, words[0] == "a" || words[0] == "an" else { return nil }
+        return "\(words[1])\(words[1].hasSuffix("s") ? "es" : "s")"
+    }
+
     /// A list; a single value stands for a list of one.
     package static func list<Element: Sendable>(_ element: FieldType<Element>) -> FieldType where Value == [Element] {
         FieldType(
-            "a list of \(element.expectation)", nested: element.nested, isSecret: element.isSecret,
+            element.plural.map { "a list of \($0)" } ?? "a list, each item \(element.expectation)",
+            nested: element.nested, isSecret: element.isSecret,
             show: { "[" + $0.map(element.show).joined(separator: ", ") + "]" }
         ) { node, context in
             let before = context.errorCount
@@ -20,12 +28,14 @@ extension FieldType {
     /// Free names, each with a value of one type, in file order.
     package static func map<Element: Sendable>(_ element: FieldType<Element>) -> FieldType
     where Value == [Named<Element>] {
-        FieldType(
-            "a mapping of names to \(element.expectation)", nested: element.nested, isSecret: element.isSecret,
+        let expectation =
+            element.plural.map { "a mapping of names to \($0)" } ?? "a mapping of names, each to \(element.expectation)"
+        return FieldType(
+            expectation, nested: element.nested, isSecret: element.isSecret,
             show: { "{" + $0.map { "\($0.name): \(element.show($0.value))" }.joined(separator: ", ") + "}" }
         ) { node, context in
             guard let entries = node.entries else {
-                context.reportWrongType(node, "a mapping of names to \(element.expectation)")
+                context.reportWrongType(node, expectation)
                 return nil
             }
             let before = context.errorCount

@@ -93,6 +93,11 @@ package final class KeySection {
         for field in fields { add(field, .same) }
     }
 
+    /// Tells the reference that EMQX 5.8 lacks these keys, which have been accepted before.
+    package func markAbsentInEMQX(_ names: String...) {
+        for name in names { emqxNames[name] = .absent }
+    }
+
     // MARK: Nested mappings
 
     /// A mapping whose keys have their defaults when it is absent.
@@ -170,7 +175,7 @@ package final class KeySection {
 /// EMQX's name of a key, for the reference.
 package enum EMQXName: Sendable {
     case same
-    /// EMQX has no such key.
+    /// EMQX 5.8 has no such key.
     case absent
     case other(String)
 }

@@ -53,12 +53,12 @@ package struct ClusterSettings: Sendable {
                 "How a standalone node finds others: `manual` and `singleton` (only by `sluice ctl cluster join`), "
                 + "`static` (a list), `dns` (the addresses of a name).")
         listen = keys.declare(
-            "listen", .bindAddress,
+            "listen", .bindAddress, emqx: .absent,
             doc:
                 "The address for links from other nodes. By default the host of `node.name` (all addresses if that is a DNS name), and port 5370 "
                 + "plus the number at the end of the name's first part: 5371 for `n1@…`.")
         advertise = keys.declare(
-            "advertise", .nonEmptyString,
+            "advertise", .nonEmptyString, emqx: .absent,
             doc:
                 "The `host:port` at which other nodes reach this node, if it is not the host of `node.name` with the port of `listen`."
         )
@@ -118,7 +118,7 @@ package struct ClusterSettings: Sendable {
                     !address.isIPv6
                 else { return nil }
                 return address
-            }, doc: "Used instead of the system's name servers.")
+            }, emqx: .absent, doc: "Used instead of the system's name servers.")
 
         tls = Self.declareTLS(
             keys.group(
@@ -147,7 +147,9 @@ package struct ClusterSettings: Sendable {
                         at: given))
             }
         }
-        let (authorityFile, certificateFile, keyFile) = (keys.file(ca), keys.file(certificate), keys.file(key))
+        let (authorityFile, certificateFile, keyFile) = (
+            keys.file(ca, emqx: .absent), keys.file(certificate, emqx: .absent), keys.file(key, emqx: .absent)
+        )
         guard let authorityFile, let certificateFile, let keyFile else { return nil }
         return TLS(authorityFile: authorityFile, certificateFile: certificateFile, keyFile: keyFile)
     }

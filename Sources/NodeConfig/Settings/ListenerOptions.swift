@@ -216,7 +216,7 @@ package struct ListenerOptions: Sendable {
                 "total_bytes_rate", .byteRate, default: .infinity, emqx: .absent,
                 doc: "Inbound byte rate of the whole listener; reading from all clients pauses while it is exceeded."))
         let serverReference: String? = keys.declare(
-            "server_reference", .nonEmptyString,
+            "server_reference", .nonEmptyString, emqx: .absent,
             doc:
                 "This listener's `host:port`, sent to clients that another node redirects here (MQTT 5's Server "
                 + "Reference); `none` sends nothing, for nodes behind a load balancer. The default is the bind address, with the host of "

@@ -23,7 +23,7 @@ package struct LogSettings: Sendable {
     init(_ keys: KeySection) {
         level = keys.declare(
             "level", FieldType<Level>.choice, default: .warning, emqx: .other("log.console.level"),
-            doc: "The lowest level that is logged.")
+            doc: "The lowest level that is logged. The end of an alarm, a notice, is also logged at `warning`.")
         format = keys.declare(
             "format", FieldType<Format>.choice, default: .text, emqx: .other("log.console.formatter"),
             doc: "One line per message, or JSON.")

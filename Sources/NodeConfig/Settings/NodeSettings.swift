@@ -50,7 +50,7 @@ package struct NodeSettings: Sendable {
                     guard case .int(let count) = scalar, (1...32).contains(count) else { return nil }
                     return .at(Int(count))
                 }, default: .infinity, emqx: .absent,
-                doc: "Event loops, each with its own connections; `auto` is one per CPU core."
+                doc: "Event loops, each with its own connections; `auto` is one per CPU."
             ).finite
         wakeupWindow = keys.declare(
             "wakeup_window", .duration(.zero ... .milliseconds(2)), default: .microseconds(200), emqx: .absent,

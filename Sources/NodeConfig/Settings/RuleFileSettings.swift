@@ -22,7 +22,7 @@ package struct RuleFileSettings: Sendable {
             "paths", .list(.nonEmptyString), default: ["rules"], emqx: .absent, doc: "Files and directories.")
         pathsAreDefault = !keys.isSet("paths")
         source = keys.declare(
-            "source", FieldType<Source>.choice, default: .files,
+            "source", FieldType<Source>.choice, default: .files, emqx: .absent,
             doc:
                 "`files`: this node's files are applied to the whole cluster when they change. `cluster`: this node reads no files; rules change through "
                 + "`sluice rules apply` and other nodes' files.")
@@ -30,7 +30,7 @@ package struct RuleFileSettings: Sendable {
             "tests_on_load", FieldType<TestsOnLoad>.choice, default: .require, emqx: .absent,
             doc: "Whether inline tests must pass before rules are activated.")
         requiresValid = keys.declare(
-            "require_valid", .bool, default: false,
+            "require_valid", .bool, default: false, emqx: .absent,
             doc: "Whether a node that starts with invalid rule files, and runs the cluster's rules, is not ready "
                 + "(`/readyz`) until they are fixed. A node without cluster rules does not start in either case.")
         deadLetters = DeadLetterSettings(
@@ -66,11 +66,11 @@ package struct DeadLetterSettings: Sendable {
 
     init(_ keys: KeySection) {
         maxAge = keys.declare(
-            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), default: .seconds(7 * 86_400),
+            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), default: .seconds(7 * 86_400), emqx: .absent,
             doc: "Older dead letters are deleted and counted.")
         maxBytes =
             keys.declare(
-                "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1),
+                "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1), emqx: .absent,
                 doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted."
             ).bytes
         ruleBytes =

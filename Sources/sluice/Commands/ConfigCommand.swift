@@ -39,7 +39,7 @@ struct Config: ParsableCommand {
         @Flag(help: "Print the reference page, docs/reference/config.md.") var markdown = false
 
         func run() throws {
-            if markdown { return print(ConfigReference.markdown(), terminator: "") }
+            if markdown { return print(ConfigPage.markdown(), terminator: "") }
             let rows = ConfigReference.sections.flatMap(\.rows).filter { row in
                 key.map { row.path == $0 || row.path.hasPrefix($0 + ".") || row.path.hasPrefix($0 + "[") } ?? true
             }
