@@ -73,8 +73,12 @@ package final class AlarmTable: Sendable {
             Self.announce(alarm, &state)
             return true
         }
-        if wasActive, options.logs {
-            logger.warning("An alarm was deactivated.", metadata: ["alarm.name": "\(name)"])
+        // A notice, but written at every level that shows the activation, so that no alarm seems to last forever.
+        if wasActive, options.logs, logger.logLevel <= .warning {
+            logger.handler.log(
+                event: LogEvent(
+                    level: .notice, message: "An alarm was deactivated.", metadata: ["alarm.name": "\(name)"],
+                    source: nil, file: #fileID, function: #function, line: #line))
         }
         return wasActive
     }
