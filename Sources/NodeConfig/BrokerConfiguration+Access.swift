@@ -38,8 +38,13 @@ extension BrokerConfiguration {
 
     private static func startupHint(_ reason: ListenerLogin.Reason) -> String {
         let login =
-            reason == .notAsked
-            ? "remove that key to require a login" : "\(requireLogin) while it is bound to 127.0.0.1"
+            switch reason {
+            case .notAsked: "remove that key to require a login"
+            case .noAuthenticator:
+                #"to require a login, add "authentication: [{mechanism: password_based}]" and create users with "#
+                    + "sluice ctl users add, or let sluice init write a secured configuration"
+            default: "\(requireLogin) while it is bound to 127.0.0.1"
+            }
         return login + #"; to accept every client, write "allow_anonymous: true""#
     }
 

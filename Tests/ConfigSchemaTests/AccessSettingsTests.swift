@@ -19,8 +19,9 @@ struct AccessSettingsTests {
         #expect(
             refused.problems.map(\.headline) == [
                 "sluice.yaml:1:29: error SEC003: tcp:a listens on \(everywhere(1883)) and does not authenticate its clients: "
-                    + "there is no authenticator; require a login with \"authentication\", or in the dashboard or the API while it is "
-                    + "bound to 127.0.0.1; to accept every client, write \"allow_anonymous: true\""
+                    + "there is no authenticator; to require a login, add \"authentication: [{mechanism: password_based}]\" "
+                    + "and create users with sluice ctl users add, or let sluice init write a secured configuration; "
+                    + "to accept every client, write \"allow_anonymous: true\""
             ])
         #expect(load(open + "allow_anonymous: true\n").configuration != nil)
         #expect(load("listeners: {tcp: {a: {bind: 1883, allow_anonymous: true}}}\n").configuration != nil)
