@@ -24,7 +24,7 @@ const ALARMS = {
   node_unfit: "该节点的磁盘、连接或时钟有故障，或其数据已落后。只要其他节点能提供服务，它就不接受客户端。请排除故障。",
   publishers_held: "动作的缓冲区已满，且设置了 on_full: block，发布者已被暂停。请恢复接收方，或调大缓冲区。",
   revocation_list_invalid: "证书吊销列表已过期或尚未生效，其覆盖的客户端会被拒绝。请换用最新的列表。",
-  row_stuck: "有记录反复失败，并阻塞了顺序在其后的记录。请修复接收方，或运行 sluice ctl sinks skip 跳过它。",
+  row_stuck: "有记录反复失败，并阻塞了顺序在其后的记录。请修复接收方，或运行 sluice ctl actions skip 跳过它。",
   replies_failed: "Webhook 的响应未能作为回复发布。请查看告警中的原因，并检查动作的 reply 设置和访问规则。",
   rows_lost: "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。",
   rows_not_replicated: "本应复制的记录目前只保存在此节点上。请启动缺失的核心节点，并保留此节点的数据目录。",

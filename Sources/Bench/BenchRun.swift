@@ -1,3 +1,4 @@
+import Buffers
 import Dispatch
 import MQTTClient
 import MQTTCodec
@@ -228,10 +229,11 @@ package final class BenchRun: @unchecked Sendable {
         report.errors = errors.map { $0.clients > 1 ? "\($0.text) (\($0.clients) clients)" : $0.text }
         if let sent = report.publishing {
             if let reason = publishers?.lastRejection {
-                report.errors.append("The broker rejected \(sent.rejected) messages: \(reason.eventName).")
+                report.errors.append("The broker rejected \(sent.rejected.counting("message")): \(reason.eventName).")
             }
             if sent.unacknowledged > 0 {
-                report.errors.append("\(sent.unacknowledged) messages were not acknowledged.")
+                report.errors.append(
+                    "\(sent.unacknowledged.counting("message was", "messages were")) not acknowledged.")
             }
         }
         guard var received = report.receiving else { return report }
@@ -246,9 +248,13 @@ package final class BenchRun: @unchecked Sendable {
             (received.lost, reliableLoss) = (gaps.all, gaps.reliable)
         }
         received.isOrdered = groups.isEmpty
-        if reliableLoss > 0 { report.errors.append("\(reliableLoss) messages of QoS 1 or 2 were lost.") }
+        if reliableLoss > 0 {
+            report.errors.append(
+                "\(reliableLoss.counting("message of QoS 1 or 2 was", "messages of QoS 1 or 2 were")) lost.")
+        }
         if received.duplicatedAtQoS2 > 0 {
-            report.errors.append("\(received.duplicatedAtQoS2) messages of QoS 2 were duplicated.")
+            report.errors.append(
+                "\(received.duplicatedAtQoS2.counting("message of QoS 2 was", "messages of QoS 2 were")) duplicated.")
         }
         report.receiving = received
         return report

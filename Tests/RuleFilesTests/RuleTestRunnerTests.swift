@@ -69,12 +69,12 @@ struct RuleTestRunnerTests {
         ("{output_contains: {a: {$type: string}}}", "payload: {a: 5}", "output.a is 5, expected $type \"string\""),
         (
             "{output: [{}, {}]}", "payload: {a: 5}",
-            "1 rows were selected, expected 2: [{\"a\":5,\"clientid\":\"test\"}]"
+            "1 row was selected, expected 2: [{\"a\":5,\"clientid\":\"test\"}]"
         ),
         ("{error: decode_json}", "payload: {a: 5}", "no error was raised, expected \"decode_json\""),
         ("{matched: false}", "payload: no", "it raised decode_json: the payload is not JSON, at byte 0"),
         ("{passes: [false]}", "payload: {a: 5}", "the inputs passed as [true], expected [false]"),
-        ("{published: []}", "payload: {a: 5}", "1 messages were produced, expected 0"),
+        ("{published: []}", "payload: {a: 5}", "1 message was produced, expected 0"),
         ("{published: [{topic: y}]}", "payload: {a: 5}", "message 1.topic is \"x/5\", expected \"y\""),
         ("{published: [{payload: {b: 1}}]}", "payload: {a: 5}", "message 1.payload is not JSON: \"p\""),
         ("{published: [{topci: y}]}", "payload: {a: 5}", "message 1 has no \"topci\""),

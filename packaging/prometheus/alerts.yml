@@ -44,7 +44,7 @@ groups:
         expr: increase(sluice_action_dropped_total[5m]) > 0 or increase(sluice_action_failed_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Rows for {{ $labels.id }} on {{ $labels.instance }} were dropped or refused. Run: sluice ctl sinks show"
+          summary: "Rows for {{ $labels.id }} on {{ $labels.instance }} were dropped or refused. Run: sluice ctl actions show"
 
       - alert: SluiceRuleFailing
         expr: increase(sluice_rule_failed_exception_total[5m]) > 0

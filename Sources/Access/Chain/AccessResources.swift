@@ -22,7 +22,11 @@ struct AccessResources: Sendable {
 
     private func file(_ value: String) throws(AccessFailure) -> String {
         guard value.isPEM else { return value }
-        guard let dataDirectory else { throw AccessFailure("a certificate in PEM text needs a data directory") }
+        guard let dataDirectory else {
+            throw AccessFailure(
+                "a certificate given as text cannot be stored, because there is no data directory; give its file's path"
+            )
+        }
         let folder = dataDirectory + "/certs"
         // If this fails, so does the write.
         mkdir(folder, 0o700)

@@ -1,3 +1,4 @@
+import Buffers
 import EMQXSyntax
 import JSONTree
 import RuleEngine
@@ -81,7 +82,7 @@ indirect enum AttributeExpression: Sendable {
     }
 
     private static func call(_ name: String, _ arguments: [AttributeExpression]) throws(AccessRuleError) -> Self {
-        let wrongCount = AccessRuleError("\(name) does not take \(arguments.count) arguments")
+        let wrongCount = AccessRuleError("\(name) does not take \(arguments.count.counting("argument"))")
         if let counts = ownFunctions[name] {
             guard counts.contains(arguments.count) else { throw wrongCount }
             return .call(name, arguments, statement: nil)

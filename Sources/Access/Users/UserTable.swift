@@ -40,7 +40,8 @@ struct UserTable {
             let advice =
                 row.cells.count < header.titleCount
                 ? "complete or delete the row" : "put a value that contains the separator in quotes"
-            throw AccessFailure("it has \(row.cells.count) columns and the header has \(header.titleCount); \(advice)")
+            throw AccessFailure(
+                "it has \(row.cells.count.counting("column")) and the header has \(header.titleCount); \(advice)")
         }
         var values: [Column: String] = [:]
         for (column, cell) in zip(header.columns, row.cells) {

@@ -117,7 +117,8 @@ final class FrameReader {
         do throws(ArchiveError) {
             if file.isCompressed { try decompressor.expand(stored.bytes, into: lines) }
         } catch {
-            let problem = "\(frame.rows) rows at byte \(frame.offset) are unreadable (\(error))"
+            let problem =
+                "\(frame.rows.counting("row")) at byte \(frame.offset) \(frame.rows == 1 ? "is" : "are") unreadable (\(error))"
             files.report(damage: problem, of: file.name, local: file.local)
             return false
         }

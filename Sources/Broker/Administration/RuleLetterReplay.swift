@@ -1,3 +1,4 @@
+import Buffers
 import Dispatcher
 package import RowQueue
 
@@ -93,7 +94,7 @@ package struct RuleLetterReplay {
             case .postponed: clock.sleep(milliseconds: 10)
             case .unknown:
                 throw SinkFailure(
-                    "the replay stopped after \(replayed) dead letters of rules, because their rows were not stored; "
+                    "the replay stopped after \(replayed.counting("dead letter")) of rules, because their rows were not stored; "
                         + "see sluice ctl alarms list, then replay again")
             }
         }

@@ -1,3 +1,4 @@
+import Buffers
 import Glibc
 import Logging
 import Storage
@@ -151,7 +152,9 @@ final class StorageAlarms: Sendable {
         }
         var message = "the store is damaged and data was lost: \(damage.places[0])"
         if damage.places.count > 1 { message += " and elsewhere" }
-        if damage.messages > 0 { message += "; at least \(damage.messages) queued messages are affected" }
+        if damage.messages > 0 {
+            message += "; at least \(damage.messages.counting("queued message is", "queued messages are")) affected"
+        }
         alarms.activate(
             Self.damaged,
             details: [

@@ -102,7 +102,7 @@ final class Housekeeper: @unchecked Sendable {
                     name, details: ["resource_id": .text(entry.name), "reason": .text(reason)], message: message)
             }
             if let problem = entry.problem {
-                activate(entry.name, reason: "resource_down", message: "resource down: \(problem)")
+                activate(entry.name, reason: "resource_down", message: "\(entry.name) is unavailable: \(problem)")
             }
             if let problem = entry.rowProblem {
                 activate("malformed_row:\(entry.name)", reason: "malformed_row", message: problem)

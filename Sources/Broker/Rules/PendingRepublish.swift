@@ -18,6 +18,6 @@ struct PendingRepublish {
         counters.republished[action].failed.add(1)
         let reason = rejection?.fullExplanation ?? "cannot store the message: \(storage.refusalReason)"
         counters.note(
-            .badArgument(function: "republish", reason: reason), in: .republish, of: RowEvent(timestamp: wall))
+            .republish(reason), in: .republish, of: RowEvent(timestamp: wall))
     }
 }

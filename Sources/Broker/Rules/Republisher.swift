@@ -71,7 +71,7 @@ final class Republisher {
                 made.messageExpiryInterval = packet.messageExpiryInterval
             }
             if let problem = made.problem(maxTopicLevels: shard.settings.maxTopicLevels) {
-                throw .badArgument(function: "republish", reason: problem)
+                throw .republish(problem)
             }
             try checkSize(made.payload.count)
             let isReplyAuthorized = made.responseTopic.map { republish.authorizes($0, parent: message) } ?? false
@@ -87,21 +87,17 @@ final class Republisher {
 
     private func checkLimits(hops: UInt8, _ rule: InstalledRule) throws(EvaluationError) {
         guard hops <= rule.maxHops else {
-            throw .badArgument(function: "republish", reason: "the message has passed through \(hops - 1) rules")
+            throw .republish("the message has passed through \((hops - 1).counting("rule"))")
         }
         guard hops == 1 || deferred.hasRoomForChained else {
-            throw .badArgument(
-                function: "republish",
-                reason: "republished messages have already triggered \(deferred.chainedCount) others")
+            throw .republish("republished messages have already triggered \(deferred.chainedCount) others")
         }
     }
 
     private func checkSize(_ bytes: Int) throws(EvaluationError) {
         let limit = max(shard.settings.maxPacketSize, Self.payloadAllowance)
         guard bytes > limit else { return }
-        throw .badArgument(
-            function: "republish",
-            reason: "the payload has \(bytes) bytes, over the limit of \(limit); raise mqtt.max_packet_size")
+        throw .republish("the payload has \(bytes) bytes, over the limit of \(limit); raise mqtt.max_packet_size")
     }
 
     /// A special topic is checked here, while the parent can still become a dead letter.
@@ -118,7 +114,7 @@ final class Republisher {
             } catch {
                 republish.rejection = error
                 deferred.append(child, from: republish, isChained: isChained)
-                throw .badArgument(function: "republish", reason: error.explanation)
+                throw .republish(error.explanation)
             }
         }
         let id = child.header.id
@@ -153,4 +149,9 @@ final class Republisher {
             failures[id] = Failures(nextReport: now + Self.reportInterval)
         }
     }
+}
+
+extension EvaluationError {
+    /// It names no function, because its reports name the action.
+    static func republish(_ reason: String) -> EvaluationError { .badArgument(function: "", reason: reason) }
 }

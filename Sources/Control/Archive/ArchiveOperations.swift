@@ -25,7 +25,7 @@ package enum ArchiveOperations {
 
         fileprivate func run(_ sources: SearchSources, hidesPayloads: Bool) throws -> ArchivePage {
             guard (1...Window.maxLimit).contains(limit) else {
-                throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
+                throw ControlError(.invalid, "limit must be from 1 to \(Window.maxLimit)")
             }
             if let breaks, filter.series != .trace {
                 // With breaks, the node has just covered the period in a second, and must reach its end again.

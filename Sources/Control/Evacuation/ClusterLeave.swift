@@ -1,5 +1,6 @@
 import Archive
 import Broker
+import Buffers
 import Cluster
 import RowQueue
 
@@ -69,14 +70,15 @@ struct ClusterLeave {
         let rows = plane.rules.active.undelivered
         if rows.inMemory + rows.onDisk > 0 {
             notes.append(
-                "\(rows.inMemory + rows.onDisk) rows are queued in its sinks: "
+                "\((rows.inMemory + rows.onDisk).counting("row is", "rows are")) queued for its actions: "
                     + (stops
                         ? "it delivers them as it stops, and those on disk at its next start"
-                        : "stop the node when sluice ctl sinks list shows none")
+                        : "stop the node when sluice ctl actions list shows none")
             )
         }
         if case let count = plane.rules.active.runtime.queues.deadLetters.ownCount, count > 0 {
-            notes.append("\(count) dead letters exist only on this node: sluice ctl dlq list")
+            notes.append(
+                "\(count.counting("dead letter exists", "dead letters exist")) only on this node: sluice ctl dlq list")
         }
         return notes + (hasCopiedArchives ? [] : archiveNotes)
     }
@@ -114,7 +116,9 @@ struct ClusterLeave {
     private func prepare(wasDiscovering: Bool) -> [String] {
         var notes: [String] = []
         if !isImmediate, cluster.reachesOtherCore, case let left = plane.evacuation.empty(), left.clients > 0 {
-            notes.append("\(left.clients) clients were still connected" + (left.reason.map { ": \($0)" } ?? ""))
+            notes.append(
+                "\(left.clients.counting("client was", "clients were")) still connected"
+                    + (left.reason.map { ": \($0)" } ?? ""))
         }
         if wasDiscovering {
             plane.discovery?.setEnabled(false)

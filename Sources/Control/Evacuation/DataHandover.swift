@@ -55,8 +55,8 @@ struct DataHandover {
         }
         guard rows == 0 else {
             throw refusal(
-                "has \(rows) undelivered rows that no other node has",
-                next: "try again when sluice ctl sinks list shows none queued on this node")
+                "has \(rows.counting("undelivered row")) that no other node has",
+                next: "try again when sluice ctl actions list shows none queued on this node")
         }
     }
 
@@ -64,11 +64,11 @@ struct DataHandover {
         guard let left = ArchiveHandover(plane: plane).beforeLeaving(until: .now + .milliseconds(Self.timeout)) else {
             throw refusal(
                 "has rows that its archive has not written yet",
-                next: "try again later; if it persists, see sluice ctl sinks list")
+                next: "try again later; if it persists, see sluice ctl actions list")
         }
         guard left == 0 else {
             throw refusal(
-                "has \(left) archive files that no other core has yet",
+                "has \(left.counting("archive file")) that no other core has yet",
                 next:
                     "try again later, since copying continues; if it persists, check the other cores' disks and alarms")
         }

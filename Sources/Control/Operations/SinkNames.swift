@@ -21,7 +21,7 @@ enum SinkNames {
         guard found.count == 1 || candidates(for: name).contains(first.name) else {
             throw ControlError(
                 .conflict,
-                "\"\(name)\" matches several sinks: \(found.map(\.id).joined(separator: ", "))\nNext: name one of them"
+                "\"\(name)\" matches several actions: \(found.map(\.id).joined(separator: ", "))\nNext: name one of them"
             )
         }
         return first
@@ -49,7 +49,7 @@ enum SinkNames {
     static func notFound(_ name: String, among ids: [String]) -> ControlError {
         ControlError(
             .notFound,
-            "there is no sink \"\(name)\"; the sinks are: \(ids.prefix(50).map(ShortForm.naming).joined(separator: ", "))"
+            "there is no action \"\(name)\"; the actions are: \(ids.prefix(50).map(ShortForm.naming).joined(separator: ", "))"
         )
     }
 

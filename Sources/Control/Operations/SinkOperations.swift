@@ -204,7 +204,7 @@ package enum SinkOperations {
             let unknown = missing.isEmpty ? "" : ", but \(missing.joined(separator: ", ")) did not answer"
             throw ControlError(
                 missing.isEmpty ? .notFound : .unavailable,
-                "\(request.id) has \(what)\(unknown)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(request.id)' shows as a retry"
+                "\(request.id) has \(what)\(unknown)\nNext: name a webhook-id that sluice ctl actions deliveries '\(request.id)' shows as a retry"
             )
         }
         return Skipped(id: sink.id, skipped: ids, missingNodes: missing.isEmpty ? nil : missing)

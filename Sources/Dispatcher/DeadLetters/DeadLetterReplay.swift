@@ -92,7 +92,8 @@ package struct DeadLetterReplay {
             }
         } catch {
             throw SinkFailure(
-                "the replay stopped after \(replayed) dead letters: \((error as? SinkFailure)?.reason ?? "\(error)")")
+                "the replay stopped after \(replayed.counting("dead letter")): \((error as? SinkFailure)?.reason ?? "\(error)")"
+            )
         }
         outlets.recorder.record(queued, as: .replayed, "", action: sink, at: start)
         replayed += queued.count

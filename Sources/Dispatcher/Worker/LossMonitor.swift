@@ -94,7 +94,7 @@ package struct LossMonitor {
         let hint = total.kept > 0 ? "; see the dead letters: sluice ctl dlq list" : ""
         lossProblem = QueueHealth.Problem(
             kind: "rows_lost", flag: isLost ? "losing rows" : "losing rows to dead letters",
-            message: "rows \(isLost ? "are lost" : "failed"): \(sum)" + (cause.map { " (\($0))" } ?? "")
+            message: "rows \(isLost ? "are lost" : "became dead letters"): \(sum)" + (cause.map { " (\($0))" } ?? "")
                 + hint)
         log(reason, logger)
     }

@@ -148,7 +148,7 @@ struct ReceiverMonitor {
             kind: "row_stuck", flag: "stuck row",
             message:
                 "the row with the webhook-id \(first.batch.id.text)\(more) failing (\(reason(of: first)))\(effect); "
-                + "fix the receiver, or run sluice ctl sinks skip '\(sink)'")
+                + "fix the receiver, or run sluice ctl actions skip '\(sink)'")
     }
 
     /// A URL may hold secrets and values of rows, so a request stands for its destination.
@@ -158,7 +158,7 @@ struct ReceiverMonitor {
             kind: "destination_failing", flag: "failing destination",
             message:
                 "\(failing.count) of its destinations \(failing.count == 1 ? "keeps" : "keep") failing (\(reason(of: first))) while "
-                + "others work; see the webhook-id \(first.batch.id.text) in sluice ctl sinks deliveries '\(sink)'")
+                + "others work; see the webhook-id \(first.batch.id.text) in sluice ctl actions deliveries '\(sink)'")
     }
 
     private static func reason(of delivery: Delivery) -> String {

@@ -46,7 +46,7 @@ struct RefusalMonitor {
         problem = QueueHealth.Problem(
             kind: "rows_refused", flag: "refusing rows",
             message:
-                "every row is refused (last answer: \(reason)); see sluice ctl sinks show '\(sink)', fix the action or "
+                "every row is refused (last answer: \(reason)); see sluice ctl actions show '\(sink)', fix the action or "
                 + "the receiver, and run sluice ctl dlq replay --sink '\(sink)'")
         return problem != known
     }

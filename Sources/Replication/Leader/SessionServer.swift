@@ -264,7 +264,8 @@ final class SessionServer {
             guard now - since >= timeout, !heirs.isEmpty else { continue }
             missingSince[run] = now
             logger.notice(
-                "A node is fenced: other nodes take over its sessions.", metadata: ["cluster.node": "\(name)"])
+                "A node has stopped answering; other nodes take over its sessions.",
+                metadata: ["cluster.node": "\(name)"])
             proposer.propose(LogEntry.fence(run: run, heirs: heirs).encoded)
         }
     }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// What a change of the rules does to an action's queued rows.
 package struct BacklogChange: Sendable, Equatable, CustomStringConvertible {
     package enum Effect: String, Sendable {
@@ -17,14 +19,16 @@ package struct BacklogChange: Sendable, Equatable, CustomStringConvertible {
     package let target: String?
 
     package var description: String {
+        let isOne = rows == 1
+        let sent = isOne ? "is sent" : "are sent"
         let fate =
             switch effect {
-            case .changed: "are sent with the action's new configuration" + (target.map { ", as \($0)" } ?? "")
-            case .disabled: "stay queued while the action is disabled"
+            case .changed: "\(sent) with the action's new configuration" + (target.map { ", as \($0)" } ?? "")
+            case .disabled: "\(isOne ? "stays" : "stay") queued while the action is disabled"
             case .removed:
-                "become dead letters with the cause \(DeadLetter.removedCause), because no action replaces it"
-            case .resumed: "are sent again" + (target.map { ", by \($0)" } ?? "")
+                "\(isOne ? "becomes a dead letter" : "become dead letters") with the cause \(DeadLetter.removedCause), because no action replaces it"
+            case .resumed: "\(sent) again" + (target.map { ", by \($0)" } ?? "")
             }
-        return ShortForm.naming("\(action): \(rows) queued rows \(fate)")
+        return ShortForm.naming("\(action): \(rows.counting("queued row")) \(fate)")
     }
 }

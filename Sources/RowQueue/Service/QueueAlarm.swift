@@ -1,3 +1,5 @@
+import Buffers
+
 /// Something about the queues that an operator should know. It is raised on every node of the cluster.
 package struct QueueAlarm: Sendable, Hashable {
     /// `action`, as EMQX calls a resource that is down, or another word.
@@ -18,7 +20,7 @@ package struct QueueAlarm: Sendable, Hashable {
 
     /// - Parameter node: where it was observed, if not here.
     static func all(for health: QueueHealth, of sink: String, on node: String? = nil) -> [QueueAlarm] {
-        let down = health.connection.reason.map { [(downKind, "resource down: \($0)")] } ?? []
+        let down = health.connection.reason.map { [(downKind, "the action \(sink) cannot deliver: \($0)")] } ?? []
         return (down + health.problems.map { ($0.kind, $0.message) }).map { kind, message in
             QueueAlarm(kind: kind, sink: sink, message: message + (node.map { " (sender: \($0))" } ?? ""))
         }
@@ -27,7 +29,8 @@ package struct QueueAlarm: Sendable, Hashable {
     static func removed(_ action: String, rows: Int, isOnOtherNodes: Bool) -> QueueAlarm {
         QueueAlarm(
             kind: DeadLetter.removedCause, sink: action,
-            message: "\(action) was removed with \(rows) queued rows, which are dead letters; define it again, or run "
+            message:
+                "\(action) was removed with \(rows.counting("queued row, which is a dead letter", "queued rows, which are dead letters")); define it again, or run "
                 + "sluice ctl dlq replay --sink '\(action)' --to <action>, or dlq purge"
                 + (isOnOtherNodes ? ", with --all-nodes" : ""))
     }

@@ -42,14 +42,16 @@ struct Formatter {
             guard output.count <= limit else { throw .memoryLimit }
         }
         guard used == arguments.count else {
-            throw failure("the format takes \(used) arguments, not \(arguments.count)")
+            throw failure("the format takes \(used.counting("argument")), not \(arguments.count)")
         }
     }
 
     private func failure(_ reason: String) -> EvaluationError { .badArgument(function: function, reason: reason) }
 
     private mutating func next() throws(EvaluationError) -> Value {
-        guard used < arguments.count else { throw failure("the format takes more than \(arguments.count) arguments") }
+        guard used < arguments.count else {
+            throw failure("the format takes more than \(arguments.count.counting("argument"))")
+        }
         used += 1
         return arguments[used - 1]
     }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// Why the evaluation of a rule for one event ended without a row. Counted as `failed.exception`, logged with the
 /// rule's id, and never more than the end of this rule for this event.
 package enum EvaluationError: Error, Equatable {
@@ -71,9 +73,9 @@ package enum EvaluationError: Error, Equatable {
         case .decodeJSON(let offset): "the payload is not JSON, at byte \(offset)"
         case .decodePayload(let fault): "the payload is invalid: \(fault)"
         case .encodePayload(let fault): "the value cannot be encoded: \(fault)"
-        case .badArgument(let function, let reason): "\(function): \(reason)"
+        case .badArgument(let function, let reason): function.isEmpty ? reason : "\(function): \(reason)"
         case .arithmetic(let reason): reason
-        case .unknownFunction(let name, let arity): "there is no function \(name) with \(arity) arguments"
+        case .unknownFunction(let name, let arity): "there is no function \(name) with \(arity.counting("argument"))"
         case .badCondition(let reason): reason
         case .memoryLimit:
             "the evaluation exceeds the limit of 8 MiB of text or 64 MiB in total per MiB of the message, or 255 MiB for a row"

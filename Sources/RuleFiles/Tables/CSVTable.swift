@@ -111,7 +111,7 @@ struct CSVTable {
                     ? "complete the row" : "put a value that contains the separator in quotes"
                 throw TextFailure(
                     line: row.line,
-                    "this row has \(row.cells.count) columns and the header has \(titles.count); \(advice)")
+                    "this row has \(row.cells.count.counting("column")) and the header has \(titles.count); \(advice)")
             }
             return (row.line, titles.indices.filter { !titles[$0].isEmpty }.map { $0 < cells.count ? cells[$0] : "" })
         }

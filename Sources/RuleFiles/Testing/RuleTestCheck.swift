@@ -89,7 +89,10 @@ struct RuleTestCheck {
         let wanted = node.items ?? [node]
         guard wanted.count == seen.rows.count else {
             let hint = seen.rows.count < wanted.count ? untilHint : ""
-            return fail(node, "\(seen.rows.count) rows were selected, expected \(wanted.count): \(rows)\(hint)")
+            return fail(
+                node,
+                "\(seen.rows.count.counting("row was", "rows were")) selected, expected \(wanted.count): \(rows)\(hint)"
+            )
         }
         for (index, pair) in zip(wanted, seen.rows).enumerated() {
             let path = wanted.count == 1 ? "output" : "output[\(index + 1)]"
@@ -105,7 +108,10 @@ struct RuleTestCheck {
             let hidden = effects.count < wanted.count ? seen.unrendered : []
             var reasons = hidden.map { "; \($0.action): \($0.reason)" }.joined()
             if effects.count < wanted.count { reasons += untilHint }
-            return fail(node, "\(effects.count) \(what)s were produced, expected \(wanted.count)\(reasons)")
+            return fail(
+                node,
+                "\(effects.count.counting("\(what) was", "\(what)s were")) produced, expected \(wanted.count)\(reasons)"
+            )
         }
         for (index, pair) in zip(wanted, effects).enumerated() {
             guard let entries = pair.0.entries else {

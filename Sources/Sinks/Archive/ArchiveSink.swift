@@ -133,7 +133,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
     package func finishOpenFile() throws(SinkFailure) -> Bool {
         let (wasOpen, keeper) = lock.withLock { _ in (parts?.seal() ?? false, parts?.keeper) }
         guard let keeper else {
-            throw SinkFailure("the archive \(settings.name) is not open; see sluice ctl sinks list")
+            throw SinkFailure("the archive \(settings.name) is not open; see sluice ctl actions list")
         }
         try keeper.waitUntilFinished()
         return wasOpen

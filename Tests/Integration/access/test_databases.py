@@ -88,7 +88,7 @@ def test_a_row_that_cannot_be_read_denies_only_its_user(sluice, client, store):
     assert "password_hash_algorithm sha256" in text and "must be publish" in text
     places = [f'key "{users}:bob"', f'key "{rules}:ada"'] if store.type == "redis" else ['name "bob"', 'name "ada"']
     assert all(place in text for place in places), text
-    assert "resource down" not in text and all(name.startswith("malformed_row:auth") for name in alarms(node))
+    assert "is unavailable" not in text and all(name.startswith("malformed_row:auth") for name in alarms(node))
     for path in (f"authentication/password_based:{store.type}", f"authorization/sources/{store.type}"):
         assert node.api.get(f"{path}/status")["status"] == "connected"
     question = {"clientid": "c", "username": "ada", "action": "subscribe", "topic": "t"}

@@ -54,7 +54,7 @@ def test_a_node_that_waits_to_be_let_in_ends_when_it_is_told_to(cluster):
     node = cluster("n2")
     asking = threading.Thread(target=lambda: node.ctl("cluster", "join", gate.address, check=False))
     asking.start()
-    node.wait_for_output("own cluster was set aside", 20)
+    node.wait_for_output("cluster data was moved to a backup", 20)
     try:
         node.terminate(15)
     finally:

@@ -283,7 +283,7 @@ def test_a_sink_that_is_not_reachable_is_an_alarm_until_it_is(sluice, client, fa
     alarm = wait_for(lambda: broker.ask("alarms activated"), 15, "the alarm")[0]
     assert alarm["name"] == "action:http:hook" and alarm["activated"] is True and alarm["node"] == "sluice@127.0.0.1"
     assert alarm["details"] == {"resource_id": "action:http:hook", "reason": "resource_down"}
-    assert alarm["message"].startswith("resource down: ") and "deactivate_at" not in alarm
+    assert alarm["message"].startswith("the action http:hook cannot deliver: ") and "deactivate_at" not in alarm
     assert "name=action:http:hook, activated=true" in broker.ctl("alarms", "list").stdout
     assert broker.ctl("alarms", "history").stdout == "No alarms.\n"
     faulty_receiver(port=receiver.port)

@@ -103,7 +103,7 @@ def test_a_wrong_advertised_address_is_named_for_one_broker_and_for_all(sluice, 
         broker.advertised = nowhere
     node = sluice(rules=rules(kafka, timeout={"total": "1h"}))
     publish(client(node), range(3))
-    wait_for_alarm(node, SINK, "resource down", f"127.0.0.1:{nowhere}", "Connection refused")
+    wait_for_alarm(node, SINK, "cannot deliver", f"127.0.0.1:{nowhere}", "Connection refused")
     with kafka.lock:
         for broker in kafka.brokers[::2]:
             broker.advertised = broker.port
@@ -118,7 +118,7 @@ def test_the_action_is_disconnected_while_all_partitions_fail(sluice, client, cl
     kafka.judge = lambda batch: NOT_ENOUGH_REPLICAS
     node = sluice(rules=rules(kafka, timeout={"total": "1h"}))
     publish(client(node), range(3))
-    wait_for_alarm(node, SINK, "resource down", "NOT_ENOUGH_REPLICAS")
+    wait_for_alarm(node, SINK, "cannot deliver", "NOT_ENOUGH_REPLICAS")
     assert "NOT_ENOUGH_REPLICAS" in node.ctl_json("sinks", "deliveries", SINK)[0]["error"]
     kafka.judge = lambda batch: 0
     wait_for_records(kafka, DEVICES, range(3))

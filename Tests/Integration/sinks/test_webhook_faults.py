@@ -269,7 +269,7 @@ def test_retry_ends_every_back_off(sluice, client, faulty_receiver):
     for name in actions:
         wait_for_ends(node, name, 2, 0)
     node.ask("sinks pause", "delay")
-    assert "sinks resume" in node.ctl("sinks", "retry", "delay").stdout
+    assert "actions resume" in node.ctl("sinks", "retry", "delay").stdout
     assert node.ctl("sinks", "retry", "nothing", check=False).returncode == 4
     assert "sinks.retry" in str(node.api.get("audit"))
 

@@ -46,6 +46,6 @@ def interrupt_join(node, gate: Gate) -> None:
     since = len(node.output)
     asking = threading.Thread(target=lambda: node.ctl("cluster", "join", gate.address, check=False))
     asking.start()
-    node.wait_for_output("own cluster was set aside", 20, since)
+    node.wait_for_output("cluster data was moved to a backup", 20, since)
     node.kill()
     asking.join()

@@ -68,7 +68,8 @@ struct Membership {
                 let summary = try console.run(ClusterOperations.leave, .init(stop: !world.chance(oneIn: 3)), on: node)
                 let notes = summary.notes ?? []
                 return left(
-                    node, keepsRows: notes.contains { $0.contains("rows are queued") || $0.contains("dead letters") })
+                    node,
+                    keepsRows: notes.contains { $0.contains("queued for its actions") || $0.contains("dead letter") })
             } catch {
                 // The command may have been interrupted after the removal.
                 if let status = console.clusterStatus(), status.entry(of: node) == nil {

@@ -202,7 +202,7 @@ final class RowAudit {
     private func deactivateRefusalAlarms(on node: SimulatedNode) {
         guard let alarms = node.broker?.alarms else { return }
         for alarm in alarms.activated
-        where alarm.name.hasPrefix("rows_refused:") || alarm.message.hasPrefix("resource down: refused") {
+        where alarm.name.hasPrefix("rows_refused:") || alarm.message.contains("cannot deliver: refused") {
             _ = alarms.deactivate(alarm.name)
         }
     }

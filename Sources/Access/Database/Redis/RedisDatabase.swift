@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import JSONTree
 import Redis
@@ -34,7 +35,7 @@ struct RedisLookup: DatabaseQuery {
         let command: String = keys.declare("cmd", .nonEmptyString, .required, doc: doc)
         guard purpose == .rules else { return QueryText(key: "cmd", text: command, purpose: purpose) }
         let mode: String = keys.declare(
-            "compatibility_mode", .choice("disabled", "v4"), default: "disabled",
+            "compatibility_mode", .choice("disabled", "v4"), default: "disabled", emqx: .absent,
             doc: "`v4` reads EMQX 4's rules: the values 1, 2 and 3, and `%u` and `%c` in `cmd` and in topics.")
         let isLegacy = mode == "v4"
         return QueryText(
@@ -112,7 +113,8 @@ struct RedisLookup: DatabaseQuery {
         }
         let values = reply.map { $0.map { String(decoding: $0, as: UTF8.self) } }
         guard values.count == columns?.count ?? values.count / 2 * 2 else {
-            throw DatabaseError(.statement, "the reply has \(values.count) values, which does not fit the command")
+            throw DatabaseError(
+                .statement, "the reply has \(values.count.counting("value")), which does not fit the command")
         }
         let names = columns ?? ["topic", "value"]
         return stride(from: 0, to: values.count, by: names.count).map { start in

@@ -61,7 +61,9 @@ final class ClusterEntry: Sendable {
         defer { context.machine.endMove() }
         state.withLock { $0.addedSeed = nil }
         let folder = try replaceDirectory(clusterID: offer.id, epoch: offer.epoch, seeds: seeds)
-        logger.notice("The node's own cluster was set aside.", metadata: ["cluster.folder": "\(folder)"])
+        logger.notice(
+            "The node's previous cluster data was moved to a backup folder for the join.",
+            metadata: ["cluster.folder": "\(folder)"])
         do throws(MetaFailure) { return try enter(seeds, isSwitching: true) } catch {
             // Only a join that has certainly failed is undone.
             if case .outcomeUnknown = error {

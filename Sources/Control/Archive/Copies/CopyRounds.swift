@@ -1,5 +1,6 @@
 import Archive
 import Broker
+import Buffers
 import Sinks
 
 /// One round after the other: exchange reports, plan, send, delete surplus copies, raise alarms. Confined to the copier's
@@ -122,7 +123,8 @@ struct CopyRounds {
             }
             alarms.activate(
                 "archive_copies:\(name)", details: ["files": .integer(count)],
-                message: "\(count) files of the archive \(name) have too few copies; "
+                message:
+                    "\(count.counting("file")) of the archive \(name) \(count == 1 ? "has" : "have") too few copies; "
                     + (reason ?? "start the cores that are down"))
         }
     }

@@ -110,7 +110,7 @@ package struct ArchiveQuery: ControlMessage {
         _ search: (ArchiveOperations.Search) throws -> ArchivePages
     ) throws -> ArchiveResult {
         guard (1...Window.maxLimit).contains(limit ?? 1) else {
-            throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
+            throw ControlError(.invalid, "limit must be from 1 to \(Window.maxLimit)")
         }
         var request = ArchiveOperations.Search(filter: try filter(now: now, resources: resources), limit: limit ?? 100)
         if follow == true { request.filter.since = request.filter.since ?? now }

@@ -62,7 +62,7 @@ package enum PastRequests {
     /// A record has neither a payload nor a secret, so viewers may search too.
     package static let search = ControlOperation<Query, Found>.query("archive.requests") { plane, caller, wanted in
         guard (1...maxLimit).contains(wanted.limit ?? 1) else {
-            throw ControlError(.invalid, "a page has 1 to \(maxLimit) requests")
+            throw ControlError(.invalid, "limit must be from 1 to \(maxLimit)")
         }
         let sink = try SinkNames.one(wanted.id, among: plane.rules.active.sinkDescriptions)
         guard sink.type != ArchiveSink.typeName else {

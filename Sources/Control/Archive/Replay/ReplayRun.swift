@@ -1,3 +1,4 @@
+import Buffers
 import Dispatcher
 import Glibc
 
@@ -49,7 +50,7 @@ final class ReplayRun {
         if failure != nil { saveLastProgress() }
         let redacted = progress.record.redacted ?? 0
         let warning =
-            "warning: \(redacted) messages were redacted when they were archived, and lack the removed parts; --archive selects another archive"
+            "warning: \(redacted.counting("message was", "messages were")) redacted in the archive, so the removed parts are missing; --archive selects another archive"
         return (failure, drops + (progress.record.backfill?.sentences ?? []) + (redacted > 0 ? [warning] : []))
     }
 
@@ -64,7 +65,7 @@ final class ReplayRun {
         }
         countDrops()
         return pacer.dropped.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(10).map {
-            "the queue of \($0.key) was full and dropped \($0.value) messages; it is offline, or was not reading"
+            "the queue of \($0.key) was full and dropped \($0.value.counting("message")); it is offline, or was not reading"
         }
     }
 

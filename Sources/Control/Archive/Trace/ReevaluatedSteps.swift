@@ -1,4 +1,5 @@
 import Broker
+import Buffers
 import Dispatcher
 import RowQueue
 import RuleFiles
@@ -59,7 +60,9 @@ enum ReevaluatedSteps {
                     let reason =
                         sink.deliveries == nil
                         ? "this type of sink keeps no log" : "no dead letter, and not among its latest requests"
-                    add(.sink, sink.id, "not recorded", [reason, "\(sink.clusterRows) rows are queued"])
+                    add(
+                        .sink, sink.id, "not recorded",
+                        [reason, "\(sink.clusterRows.counting("row is", "rows are")) queued"])
                 }
             }
         }

@@ -41,7 +41,7 @@ private struct ActionVerdict {
     let name: String
     let cluster: ClusterFacts<ActionFacts>
 
-    private var show: String { "sluice ctl sinks show '\(name)'" }
+    private var show: String { "sluice ctl actions show '\(name)'" }
     private var queued: Int { cluster.all.reduce(0) { $0 + $1.queued } }
     private var backlog: String { queued == 0 ? "" : queued == 1 ? " 1 row is queued." : " \(queued) rows are queued." }
 
@@ -61,7 +61,7 @@ private struct ActionVerdict {
             // A pause explains old failures and a backlog, but not rows that are being dropped.
             var verdict =
                 Health.worst(on: cluster, fullBuffer) ?? Health(.paused, "An operator has paused it." + backlog)
-            verdict.next = "Resume it: sluice ctl sinks resume '\(name)'"
+            verdict.next = "Resume it: sluice ctl actions resume '\(name)'"
             return verdict
         }
         return Health.worst([onNodes, problem(trend), unknownBacklog].compactMap { $0 }) ?? evidence(trend)

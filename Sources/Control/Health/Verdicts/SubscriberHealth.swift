@@ -1,4 +1,5 @@
 package import Broker
+import Buffers
 
 extension Health {
     /// A session is on one node, so that node's facts are all there are.
@@ -12,7 +13,7 @@ extension Health {
         case .queueNearlyFull:
             let client = facts.isConnected ? "Make the client read and acknowledge faster" : "Reconnect the client"
             return Health(
-                .queueNearlyFull, "Its queue is at 80% or more of its limit, with \(facts.queued) messages.",
+                .queueNearlyFull, "Its queue is at 80% or more of its limit, with \(facts.queued.counting("message")).",
                 next: client + ", or raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes.")
         case .inflightFull:
             return Health(

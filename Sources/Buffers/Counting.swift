@@ -1,0 +1,7 @@
+extension BinaryInteger {
+    /// The number with the words that agree with it: `1 row`, `2 rows`; `1 row is`, `2 rows are`.
+    /// - Parameter plural: by default the singular with an `s`.
+    package func counting(_ singular: String, _ plural: String? = nil) -> String {
+        "\(self) \(self == 1 ? singular : plural ?? singular + "s")"
+    }
+}
