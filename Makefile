@@ -377,6 +377,10 @@ functions-page: build ## write docs/reference/functions.md, the page of the rule
 config-page: build ## write docs/reference/config.md, the page of the configuration's keys
 	$(BIN) config reference --markdown > docs/reference/config.md
 
+.PHONY: commands-page
+commands-page: build ## write docs/reference/commands.md, the page of the commands and their options
+	python3 scripts/commands-page.py $(BIN) > docs/reference/commands.md
+
 .PHONY: conformance-page
 conformance-page: ## write docs/conformance.md: MQTT's statements, the code and the tests that bear their numbers
 	@python3 scripts/conformance-page.py

@@ -33,6 +33,9 @@ TAIL = r""".SH ENVIRONMENT
 .B SLUICE_CONFIG
 The configuration file, unless \fB\-\-config\fR names one.
 .TP
+.B SLUICE_OUTPUT
+\fBplain\fR prints the piped form on a terminal too; \fBterminal\fR prints tables into a pipe too.
+.TP
 .BI SLUICE_ SECTION__KEY
 Overrides a configuration key, as in \fBSLUICE_NODE__NAME\fR. \fBsluice config reference\fR lists the keys.
 .SH FILES

@@ -8,6 +8,9 @@ import RowQueue
 
 /// One line on standard error for each event, as `log.format` says.
 struct LineLogHandler: LogHandler {
+    private static let isForPeople = Terminal.isForPeople(STDERR_FILENO)
+    private static let hasColours = Terminal.hasColours(STDERR_FILENO)
+
     let label: String
     let format: LogSettings.Format
     var metadata: Logger.Metadata = [:]
@@ -32,7 +35,10 @@ struct LineLogHandler: LogHandler {
 
     func log(event: LogEvent) {
         let members = metadata.merging(event.metadata ?? [:], uniquingKeysWith: { $1 }).mapValues { "\($0)" }
-        let line = format == .json ? Self.json(event, members) : text(event, members)
+        let line =
+            format == .json
+            ? Self.json(event, members)
+            : Array((Self.isForPeople ? Self.forTerminal(event, members) : text(event, members)).utf8)
         LogOutput.standardError.write(line + [UInt8(ascii: "\n")])
     }
 
@@ -44,15 +50,31 @@ struct LineLogHandler: LogHandler {
         return JSONValue.object(own.merging(members.mapValues { .string($0) }, uniquingKeysWith: { $1 })).encoded()
     }
 
-    /// As swift-log writes it: time, level, `key=value`, message. A value with spaces, `=` or quotes stands in quotes, and line feeds are
-    /// written as `\u{A}`, so that what a client calls itself is neither another key nor another line.
-    private func text(_ event: LogEvent, _ members: [String: String]) -> [UInt8] {
-        var line = "\(Self.time()) \(event.level) \(label):"
-        for (key, value) in members.sorted(by: { $0.key < $1.key }) {
-            let isAboutRules = key.hasPrefix("rule") || key.hasPrefix("sink.")
-            line += " \(key)=\(Self.quoted(isAboutRules ? ShortForm.naming(value) : value))"
+    /// As swift-log writes it: time, level, `key=value`, message.
+    private func text(_ event: LogEvent, _ members: [String: String]) -> String {
+        "\(Self.time("%Y-%m-%dT%H:%M:%S%z")) \(event.level) \(label):\(Self.fields(members)) [\(event.source)] \(event.message)"
+    }
+
+    /// The message, in the colour of its level; then level and time, dimmed; then the fields.
+    private static func forTerminal(_ event: LogEvent, _ members: [String: String]) -> String {
+        func styled(_ text: String, _ code: Int?) -> String {
+            guard hasColours, let code else { return text }
+            return "\u{1B}[\(code)m\(text)\u{1B}[0m"
         }
-        return Array("\(line) [\(event.source)] \(event.message)".utf8)
+        var members = members
+        members["alarm.name"] = members["alarm.name"].map(Text.alarmName)
+        let colour = event.level >= .error ? 31 : event.level == .warning ? 33 : nil
+        return styled(event.message.description.escaped, colour) + " "
+            + styled("[\(event.level) \(time("%Y-%m-%d %H:%M:%S"))]", 2) + fields(members)
+    }
+
+    /// A value with spaces, `=` or quotes stands in quotes, and line feeds are escaped, so that what a client calls itself is
+    /// neither another key nor another line.
+    private static func fields(_ members: [String: String]) -> String {
+        members.sorted { $0.key < $1.key }.map { key, value in
+            let isAboutRules = key.hasPrefix("rule") || key.hasPrefix("sink.")
+            return " \(key)=\(quoted(isAboutRules ? ShortForm.naming(value) : value))"
+        }.joined()
     }
 
     private static func quoted(_ text: String) -> String {
@@ -61,12 +83,12 @@ struct LineLogHandler: LogHandler {
         return "\"" + text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") + "\""
     }
 
-    private static func time() -> String {
+    private static func time(_ format: String) -> String {
         var seconds = Glibc.time(nil)
         var parts = tm()
         localtime_r(&seconds, &parts)
         var buffer = [CChar](repeating: 0, count: 40)
-        let count = strftime(&buffer, buffer.count, "%Y-%m-%dT%H:%M:%S%z", &parts)
+        let count = strftime(&buffer, buffer.count, format, &parts)
         return String(decoding: buffer[..<count].lazy.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 }

@@ -25,6 +25,7 @@ struct RunningNode {
     /// Nil without `cluster.tls`.
     private let linkCertificate: LinkCertificate?
     private let logger: Logger
+    private let hasConfigurationFile: Bool
     private var hasRuleFiles = false
 
     private var node: BrokerNode { assembly.node }
@@ -37,6 +38,7 @@ struct RunningNode {
     init(_ configuration: BrokerConfiguration, file: String?, logger: Logger) throws {
         self.configuration = configuration
         self.logger = logger
+        hasConfigurationFile = file != nil
         OpenFiles.check(OpenFiles.raiseLimit(logger), configuration.listeners, logger)
         directory = try DataDirectory(configuration.node.dataDirectory)
         guard
@@ -178,7 +180,9 @@ struct RunningNode {
         } else {
             say("Rules:")
             let shown = ShortForm.naming(among: rules.ruleStatuses.map(\.id))
-            for rule in rules.ruleStatuses { say("  \(shown(rule.id))  (\(rule.origin))") }
+            for rule in rules.ruleStatuses {
+                say("  \(shown(rule.id))  (\(rule.origin.hasPrefix("<api ") ? "API" : rule.origin))")
+            }
         }
         if configuration.durability == .none {
             say("Nothing is stored: a restart discards sessions, retained and delayed messages (durability: none).")
@@ -188,15 +192,13 @@ struct RunningNode {
         }
         if let cluster { say("Node \(configuration.node.name) is waiting for other nodes at \(cluster.address).") }
         say("Sluice \(sluiceVersion) is running now!")
-        if let listener = node.listeners.first(where: { $0.id.hasPrefix("tcp:") }),
-            let address = BindAddress(listener.address)
-        {
-            let needsLogin = listener.login?.state != .open
-            say("Next: \(FirstCommands(address, needsLogin: needsLogin))")
-        }
+        for line in FirstCommands.lines(for: node.listeners, configured: configuration.listeners) { say(line) }
     }
 
     private func announceDashboard() {
+        if server.urls.isEmpty, !hasConfigurationFile {
+            say("There is no dashboard. sluice init writes a configuration that has one, and a login for clients.")
+        }
         for url in server.dashboardURLs { say("Dashboard on \(url) started.") }
         guard !server.urls.isEmpty, let token = plane.authenticator.issueSetupToken() else { return }
         let base = server.dashboardURLs.first ?? "/"

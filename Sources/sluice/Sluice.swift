@@ -18,6 +18,7 @@ struct Sluice: AsyncParsableCommand {
     /// As the library does it, but for the exit code of wrong usage, which is 2 with all commands.
     static func main() async {
         do {
+            if let problem = Terminal.problem { throw ControlError(.invalid, problem) }
             var arguments = arguments
             if arguments.first == "ctl" {
                 guard let ordered = try Ctl.ordered(Array(arguments.dropFirst())) else {

@@ -1,9 +1,46 @@
 import Glibc
 import Synchronization
 
+/// Decides between the output for people and the one for scripts, whose form is released.
+enum Terminal {
+    /// The values of `SLUICE_OUTPUT`, which overrides the decision: `ssh -t` gives a script a terminal, and `less` a person a pipe.
+    enum Output: String { case plain, terminal }
+
+    static let outputVariable = "SLUICE_OUTPUT"
+
+    private static let output = variable(outputVariable).flatMap(Output.init)
+
+    /// Whether a person reads what is written to the descriptor.
+    static func isForPeople(_ descriptor: Int32 = STDOUT_FILENO) -> Bool {
+        output.map { $0 == .terminal } ?? (isatty(descriptor) == 1)
+    }
+
+    /// Whether the descriptor takes escape sequences.
+    static func isInteractive(_ descriptor: Int32) -> Bool { output != .plain && isatty(descriptor) == 1 }
+
+    static func hasColours(_ descriptor: Int32) -> Bool { isInteractive(descriptor) && getenv("NO_COLOR") == nil }
+
+    /// The columns of standard output; unlimited if they are unknown.
+    static var width: Int {
+        var size = winsize()
+        if ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0 { return Int(size.ws_col) }
+        return variable("COLUMNS").flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil } ?? .max
+    }
+
+    /// What is wrong with `SLUICE_OUTPUT`.
+    static var problem: String? {
+        guard output == nil, let value = variable(outputVariable) else { return nil }
+        return "\(outputVariable) must be plain or terminal, not \(value.debugDescription)"
+    }
+
+    private static func variable(_ name: String) -> String? {
+        getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
+    }
+}
+
 /// One line on standard error that is rewritten; nothing where that is no terminal. Used by one thread.
 final class ProgressLine {
-    private let isTerminal = isatty(2) == 1
+    private let isTerminal = Terminal.isInteractive(2)
     private var last = ContinuousClock.now
     private var isShown = false
 

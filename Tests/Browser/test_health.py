@@ -1,8 +1,6 @@
 """The command line, the API, the metrics and the dashboard give the same health verdicts."""
 
-import os
 import re
-import subprocess
 import urllib.request
 
 from playwright.sync_api import expect
@@ -11,6 +9,7 @@ from scene import publish
 from support.api import brokers, serve
 from support.broker import free_port
 from support.mqtt import Client
+from support.terminal import on_terminal
 from support.waiting import wait_for
 from tab import LANGUAGES
 
@@ -45,19 +44,9 @@ SURFACES = {
 }
 
 
-def on_terminal(node, *arguments: str) -> str:
-    """What `sluice ctl` prints there, which must fit the terminal's buffer."""
-    reader, terminal = os.openpty()
-    with open(reader, "rb", buffering=0) as output:
-        with open(terminal, "wb") as stdout:
-            command = [node.program, "ctl", "--config", str(node.config), *arguments]
-            subprocess.run(command, stdout=stdout, env=node.environment, check=True, timeout=60)
-            stdout.write(b"\0")
-            stdout.flush()
-            text = b""
-            while not text.endswith(b"\0"):
-                text += output.read(4096)
-    return text[:-1].decode()
+def health_column(table: str) -> list[str]:
+    header, *rows = table.splitlines()
+    return [row[header.index("Health") :].split()[0] for row in rows if not row.startswith((" ", "Too narrow"))]
 
 
 def by_id(listing) -> dict[str, dict]:
@@ -93,7 +82,7 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
                 assert codes(verdicts) == expected
                 assert by_id(node.ctl_json(command, "list")) == verdicts
                 states = [state for state, _ in expected.values()]
-                assert re.findall(r"health(?:=| +: )(\w+)", on_terminal(node, command, "list")) == states
+                assert health_column(on_terminal(node, command, "list")) == states
                 assert kind in ("action", "listener") or "health" not in node.ctl(command, "list").stdout
                 if kind == "subscriber":
                     counts = re.findall(r'^sluice_subscribers_health\{state="(\w+)"\} (\d+)', page, re.M)

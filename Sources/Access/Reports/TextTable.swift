@@ -22,16 +22,34 @@ package struct TextTable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// - Returns: the escaped cell, and its width in a terminal's cells, of which a Chinese character takes two.
-    private static func measured(_ cell: String) -> (text: String, width: Int) {
+    /// - Returns: the escaped cell, and its width in a terminal's cells, whatever the locale.
+    package static func measured(_ cell: String) -> (text: String, width: Int) {
         if cell.utf8.allSatisfy({ (0x20..<0x7F).contains($0) }) { return (cell, cell.utf8.count) }
         let text = cell.escaped
-        let width = text.reduce(0) { sum, character in
-            switch character.unicodeScalars.first?.value ?? 0 {
-            case 0x2E80...0xA4CF, 0xAC00...0xD7A3, 0xF900...0xFAFF, 0xFF01...0xFF60, 0x1F300...0x3FFFD: sum + 2
-            default: sum + 1
-            }
+        return (text, text.reduce(0) { $0 + width(of: $1) })
+    }
+
+    /// Two for a Chinese character or an emoji, also one of several scalars; none for a lone mark or a zero-width space.
+    private static func width(of character: Character) -> Int {
+        let scalars = character.unicodeScalars
+        guard let first = scalars.first else { return 0 }
+        if first.properties.isEmojiPresentation || first.properties.isEmoji && scalars.contains("\u{FE0F}") { return 2 }
+        return scalars.reduce(0) { $0 + width(of: $1) }
+    }
+
+    private static func width(of scalar: Unicode.Scalar) -> Int {
+        switch scalar.properties.generalCategory {
+        case .nonspacingMark, .enclosingMark, .format: return 0
+        default: break
         }
-        return (text, width)
+        return switch scalar.value {
+        // The vowels and finals of decomposed Hangul.
+        case 0x1160...0x11FF: 0
+        // Wide and fullwidth in Unicode's East Asian Width.
+        case 0x1100...0x115F, 0x2E80...0xA4CF, 0xAC00...0xD7A3, 0xF900...0xFAFF, 0xFE10...0xFE19, 0xFE30...0xFE6F,
+            0xFF01...0xFF60, 0xFFE0...0xFFE6, 0x1F200...0x1F265, 0x1F3FB...0x1F3FF, 0x20000...0x3FFFD:
+            2
+        default: 1
+        }
     }
 }

@@ -6,7 +6,7 @@ package enum EnvironmentOverrides {
     /// Variables of the command line, which are not configuration keys.
     package static let configurationVariable = "SLUICE_CONFIG"
     package static let apiKeyVariable = "SLUICE_CTL_API_KEY"
-    private static let otherVariables = [configurationVariable, apiKeyVariable, "SLUICE_ASSERTIONS"]
+    private static let otherVariables = [configurationVariable, apiKeyVariable, "SLUICE_OUTPUT", "SLUICE_ASSERTIONS"]
 
     /// The tree with the `EMQX_…` variables applied, and then the `SLUICE_…` ones. A key of the file that differs only in case,
     /// or in `-` for `_`, is the one meant, so that `listeners.tcp.my-name` can be reached.

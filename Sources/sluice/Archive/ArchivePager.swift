@@ -1,5 +1,6 @@
 import Archive
 import ArgumentParser
+import Buffers
 import Control
 
 /// Runs a query page by page. Progress, problems and the summary go to standard error.
@@ -30,7 +31,7 @@ struct ArchivePager {
             period = (page.since, page.until)
             statistics += page.statistics
             if let time = page.reached {
-                progress.show("at \(zone.text(time)): \(count) rows found, \(statistics.scannedRows) read")
+                progress.show("at \(zone.text(time)): \(count.counting("row")) found, \(statistics.scannedRows) read")
             }
             if query.follow == true, rows.isEmpty { blockingSleep(seconds: 0.25) }
         } while query.cursor != nil && count < limit ?? .max

@@ -1,5 +1,6 @@
 import Access
 import ArgumentParser
+import Buffers
 import Control
 
 struct ArchiveReplay: NodeCommand {
@@ -89,7 +90,9 @@ struct ArchiveReplay: NodeCommand {
                     try target.url == nil && resume == nil
                     ? node.client.run(ReplayOperations.show, id)
                     : node.client.gather(ReplayOperations.show, id).requiringAnswer().answers[0].value
-                progress.show("\(job.replayed) messages" + (job.backfill.map { ", \($0.results) results" } ?? ""))
+                progress.show(
+                    job.replayed.counting("message") + (job.backfill.map { ", \($0.results.counting("result"))" } ?? "")
+                )
             }
         } catch var error {
             if job.resumable != nil, !job.dryRun {

@@ -11,7 +11,7 @@ struct RowPrinter {
         case table, jsonl, csv
 
         /// A table on a terminal, else JSON Lines.
-        static func standard(json: Bool) -> Format { json || isatty(1) == 0 ? .jsonl : .table }
+        static func standard(json: Bool) -> Format { json || !Terminal.isForPeople() ? .jsonl : .table }
 
         /// Of a row of the archive.
         var rowColumns: [String] {

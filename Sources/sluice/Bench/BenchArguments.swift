@@ -21,13 +21,14 @@ struct BenchArguments: ParsableArguments {
     @Option(name: [.customShort("V"), .long], help: "5, 3.1.1 or 3.1.") var mqttVersion = "5"
     @Option(name: [.customShort("I"), .long], help: "The client identifier; %i is the client's number, from 1.")
     var clientId: String?
-    @Option(name: .shortAndLong) var username: String?
-    @Option(name: [.customShort("P"), .long]) var password: String?
-    @Option(name: .shortAndLong, help: "Seconds; 0 turns it off.") var keepalive = 30
+    @Option(name: .shortAndLong, help: "The user name.") var username: String?
+    @Option(name: [.customShort("P"), .long], help: "The password.") var password: String?
+    @Option(name: .shortAndLong, help: "The keep alive in seconds; 0 turns it off.") var keepalive = 30
     @Flag(help: "Resume or create persistent sessions. They remain after the run only with --client-id.") var noClean =
         false
     @Option(
-        name: [.customLong("se", withSingleDash: true), .long], help: "Seconds (MQTT 5). Default: 7200 with --no-clean."
+        name: [.customLong("se", withSingleDash: true), .long],
+        help: "How many seconds a session outlasts its connection, in MQTT 5. Default: 7200 with --no-clean."
     )
     var sessionExpiryInterval: UInt32?
     @Option(help: "A PEM file of trusted authorities. Default: the system's.") var ca: String?

@@ -1,5 +1,6 @@
 import Archive
 import ArgumentParser
+import Buffers
 import Control
 import FoundationEssentials
 import Glibc
@@ -108,8 +109,10 @@ struct ArchiveTry {
     }
 
     private func summary(_ summary: ArchiveRun.Summary) -> String {
-        var text = "\(summary.messages) messages, \(summary.matched) matched FROM, \(summary.passed) passed, "
-        text += "\(summary.rows) rows, \(summary.failed) failed, \(summary.badLines) bad lines; "
+        var text =
+            "\(Text.count(summary.messages, "message")), \(summary.matched) matched FROM, \(summary.passed) passed, "
+        text +=
+            "\(Text.count(summary.rows, "row")), \(summary.failed) failed, \(Text.count(summary.badLines, "bad line")); "
         text += "\(summary.perSecond) messages/s"
         if rule.hasAlarm {
             text += "\nthe alarm would have fired \(summary.fired == 1 ? "once" : "\(summary.fired) times")"
@@ -132,7 +135,9 @@ struct ArchiveTry {
             text += "\n  \(check.id): \(check.checked > 0 ? counts : "no message was checked")"
             for fault in check.firstFaults { text += "\n    \(fault.file):\(fault.line): \(fault.text)" }
         }
-        if summary.redacted > 0 { text += "\nnote: \(summary.redacted) redacted messages were not checked" }
+        if summary.redacted > 0 {
+            text += "\nnote: \(summary.redacted.counting("redacted message was", "redacted messages were")) not checked"
+        }
         if summary.skipped > 0 {
             text +=
                 "\nnote: the rule skipped \(summary.skipped) redacted messages, since it would read the removed parts as zeros"

@@ -94,10 +94,3 @@ enum Problems {
         LogOutput.standardError.write(Array(line.utf8))
     }
 }
-
-enum Terminal {
-    /// Whether a person reads what is written to the descriptor, and wants it in colour.
-    static func hasColours(_ descriptor: Int32) -> Bool {
-        isatty(descriptor) == 1 && ProcessInfo.processInfo.environment["NO_COLOR"] == nil
-    }
-}

@@ -29,7 +29,11 @@ struct UserCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(AccessOperations.users, Empty()) { users in
-                users.lines(or: "No users.") { "User(\($0.userId.escaped), is_superuser=\($0.isSuperuser))" }
+                users.listed(or: "No users.") {
+                    "User(\($0.userId.escaped), is_superuser=\($0.isSuperuser))"
+                } row: {
+                    [Cell("User", $0.userId), Cell("Superuser", flag: $0.isSuperuser)]
+                }
             }
         }
     }
@@ -119,8 +123,24 @@ struct ACLCommands: ParsableCommand {
                 ["for": .string(name(list)), "rules": .array(list.rules.map { .string($0.text) })]
             }
             try node.show(AccessOperations.rules, Empty(), json: { $0.map(json) }) { lists in
-                lists.lines(or: "No rules.") { name($0).escaped + $0.rules.map { "\n  \($0.text)" }.joined() }
+                guard Terminal.isForPeople(), !lists.isEmpty else {
+                    return lists.lines(or: "No rules.") {
+                        name($0).escaped + $0.rules.map { "\n  \($0.text)" }.joined()
+                    }
+                }
+                return TerminalTable(lists.flatMap { list in list.rules.map { row($0, for: name(list)) } }).text
             }
+        }
+
+        private func row(_ rule: JSONValue, for subject: String) -> [Cell] {
+            var rest = rule.members ?? [:]
+            func take(_ key: String) -> String? { rest.removeValue(forKey: key).map { $0.string ?? $0.text } }
+            let cells = [
+                Cell("For", subject), Cell("Permission", take("permission")), Cell("Action", take("action")),
+                Cell("Topic", take("topic")),
+            ]
+            let more = rule.members == nil ? rule.text : rest.isEmpty ? nil : JSONValue.object(rest).text
+            return cells + [Cell("Conditions", more, .text)]
         }
     }
 
@@ -194,9 +214,16 @@ struct BanCommands: ParsableCommand {
                 ]
             }
             try node.show(AccessOperations.bans, Empty(), json: { $0.map(json) }) { bans in
-                bans.lines(or: "No bans.") {
+                bans.listed(or: "No bans.") {
                     "Banned(\($0.kind.rawValue) \($0.who), by=\($0.by ?? ""), reason=\($0.reason ?? ""), until=\(until($0)))"
                         .escaped
+                } row: {
+                    [
+                        Cell("Kind", $0.kind.rawValue), Cell("Who", $0.who),
+                        Cell("Until", $0.until == nil ? "no end" : Text.shortTime(until($0))),
+                        Cell("By", $0.by, .minor),
+                        Cell("Reason", $0.reason, .text),
+                    ]
                 }
             }
         }

@@ -10,9 +10,19 @@ struct ClientCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.list(
-                ClientOperations.list, { .init(filter: .init(), window: $0) }, cursor: \.cursor, empty: "No clients."
-            ) { line($0, withNode: target.allNodes) }
+            try node.list(ClientOperations.list, { .init(filter: .init(), window: $0) }, cursor: \.cursor) { clients in
+                clients.listed(or: "No clients.") {
+                    line($0, withNode: target.allNodes)
+                } row: {
+                    [
+                        Cell("Client", $0.clientid), Cell("Node", target.allNodes ? $0.node : nil),
+                        Cell("User", $0.username, .minor), Cell("State", $0.connected ? "connected" : "offline"),
+                        Cell("Health", $0.health.word), Cell("Address", $0.peername, .minor),
+                        Cell("Queued", count: $0.mqueueLen, .minor), Cell("Dropped", count: $0.mqueueDropped, .minor),
+                        Cell("Subscriptions", count: $0.subscriptionsCnt, .minor),
+                    ]
+                }
+            }
         }
     }
 
@@ -23,6 +33,7 @@ struct ClientCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(ClientOperations.show, Target(id: clientID)) { client in
+                guard !Terminal.isForPeople() else { return details(client) }
                 let needsAttention = client.health?.state.needsAttention == true
                 return line(client, withNode: false) + "\n" + (needsAttention ? client.health.section : "")
             }
@@ -37,20 +48,30 @@ struct ClientCommands: ParsableCommand {
         func run(on node: NodeSession) throws { try node.change(ClientOperations.kick, Target(id: clientID)) }
     }
 
-    private static func line(_ client: ClientRecord, withNode: Bool) -> String {
-        let fields: [(String, Any?)] = [
-            ("username", client.username?.escaped ?? "undefined"), ("peername", client.peername),
-            ("clean_start", client.cleanStart),
-            ("keepalive", client.keepalive), ("session_expiry_interval", client.sessionExpiryInterval),
-            ("subscriptions", client.subscriptionsCnt),
+    private static func fields(
+        _ client: ClientRecord, time: (Int) -> String
+    ) -> [(name: String, value: (any CustomStringConvertible)?)] {
+        [
+            ("peername", client.peername), ("clean_start", client.cleanStart), ("keepalive", client.keepalive),
+            ("session_expiry_interval", client.sessionExpiryInterval), ("subscriptions", client.subscriptionsCnt),
             ("inflight", client.inflightCnt), ("mqueue_len", client.mqueueLen), ("awaiting_rel", client.awaitingRelCnt),
             ("delivered_msgs", client.deliveredMsgs), ("enqueued_msgs", client.enqueuedMsgs),
-            ("dropped_msgs", client.mqueueDropped),
-            ("connected", client.connected), ("created_at", client.createdAt), ("connected_at", client.connectedAt),
-            ("node", withNode ? client.node : nil), ("health", client.health.wordForTerminal),
+            ("dropped_msgs", client.mqueueDropped), ("connected", client.connected),
+            ("created_at", time(client.createdAt)), ("connected_at", client.connectedAt.map(time)),
         ]
+    }
+
+    private static func line(_ client: ClientRecord, withNode: Bool) -> String {
+        let values = fields(client) { "\($0)" }.compactMap { name, value in value.map { ", \(name)=\($0)" } }
         return
-            "Client(\(client.clientid.escaped)\(fields.compactMap { name, value in value.map { ", \(name)=\($0)" } }.joined()))"
+            "Client(\(client.clientid.escaped), username=\(client.username?.escaped ?? "undefined")\(values.joined())"
+            + (withNode ? ", node=\(client.node))" : ")")
+    }
+
+    private static func details(_ client: ClientRecord) -> String {
+        "\(client.clientid.escaped)\n"
+            + Text.fields(width: 24, [("username", client.username)] + fields(client) { Text.time($0) })
+            + client.health.fields(width: 24)
     }
 }
 
@@ -63,11 +84,8 @@ struct SubscriptionCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.list(
-                ClientOperations.subscriptions, { .init(filter: .init(), window: $0) }, cursor: \.cursor,
-                empty: "No subscriptions."
-            ) {
-                line($0) + (target.allNodes ? " node:\($0.node)" : "")
+            try node.list(ClientOperations.subscriptions, { .init(filter: .init(), window: $0) }, cursor: \.cursor) {
+                text($0, withNode: target.allNodes)
             }
         }
     }
@@ -79,7 +97,7 @@ struct SubscriptionCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(ClientOperations.subscriptionsOfClient, Target(id: clientID)) {
-                $0.lines(or: "No subscriptions.", line)
+                text($0, withNode: false)
             }
         }
     }
@@ -109,7 +127,19 @@ struct SubscriptionCommands: ParsableCommand {
         }
     }
 
-    private static func line(_ entry: SubscriptionRecord) -> String {
-        "\(entry.clientid.escaped) -> topic:\(entry.topic.escaped) qos:\(entry.qos) nl:\(entry.nl) rh:\(entry.rh) rap:\(entry.rap)"
+    private static func text(_ subscriptions: [SubscriptionRecord], withNode: Bool) -> String {
+        subscriptions.listed(or: "No subscriptions.") {
+            "\($0.clientid.escaped) -> topic:\($0.topic.escaped) qos:\($0.qos) nl:\($0.nl) rh:\($0.rh) rap:\($0.rap)"
+                + (withNode ? " node:\($0.node)" : "")
+        } row: {
+            let options = [
+                $0.nl == 0 ? nil : "no local", $0.rap == 0 ? nil : "retain as published",
+                $0.rh == 0 ? nil : "retain handling \($0.rh)",
+            ]
+            return [
+                Cell("Client", $0.clientid), Cell("Node", withNode ? $0.node : nil), Cell("Filter", $0.topic),
+                Cell("QoS", count: $0.qos), Cell("Options", options.compactMap(\.self).joined(separator: ", "), .text),
+            ]
+        }
     }
 }

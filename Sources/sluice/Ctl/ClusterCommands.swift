@@ -1,4 +1,5 @@
 import ArgumentParser
+import Buffers
 import Control
 
 struct ClusterCommands: ParsableCommand {
@@ -14,7 +15,9 @@ struct ClusterCommands: ParsableCommand {
         static let configuration = command("status", "Show the cluster.")
         @OptionGroup var target: NodeTarget
 
-        func run(on node: NodeSession) throws { try node.show(ClusterOperations.status, Empty(), text: \.details) }
+        func run(on node: NodeSession) throws {
+            try node.show(ClusterOperations.status, Empty()) { ClusterReport($0).text }
+        }
     }
 
     struct Join: NodeCommand {
@@ -111,18 +114,18 @@ struct ClusterCommands: ParsableCommand {
                     ?? []
                 return busy.isEmpty ? nil : "moving clients from \(busy.map(\.node).joined(separator: ", "))"
             }
-            try node.show(ClusterOperations.status, Empty(), text: \.details)
+            try node.show(ClusterOperations.status, Empty()) { ClusterReport($0).text }
         }
     }
 
     struct Recover: ParsableCommand {
         static let configuration = command(
-            "recover", "Recover the cluster from a stopped core after the majority was lost.")
+            "recover", "Recover the cluster from a stopped core node after the majority was lost.")
         @OptionGroup var target: NodeTarget
-        @Option(help: "This node's name; it becomes the only core.") var keep: String?
+        @Option(help: "This node's name; it becomes the only core node.") var keep: String?
         @Flag(help: "Show the last entries of the stopped node's two Raft logs.") var inspect = false
-        @Flag(help: "Recover even if other cores respond.") var live = false
-        @Flag(help: "Recover even if this core was still copying the sessions.") var discard = false
+        @Flag(help: "Recover even if other core nodes respond.") var live = false
+        @Flag(help: "Recover even if this core node was still copying the sessions.") var discard = false
 
         func run() throws {
             let configuration = try Configuration.find(target.config)
@@ -164,98 +167,7 @@ extension NodeSession {
             completing: { summary in
                 progress.stop()
                 return summary
-            }, text: { "\(success)\n" + $0.details })
-    }
-}
-
-extension ClusterSummary {
-    fileprivate var details: String {
-        func quoted(_ names: [String]) -> String { "[" + names.map { "'\($0)'" }.joined(separator: ",") + "]" }
-        func figure(_ value: Int?) -> String { value.map { "\($0)" } ?? "-" }
-        let (before, after) = ((notes ?? []).lines { "Note: \($0)." }, advice.map { $0 + "\n" } ?? "")
-        guard let nodes else {
-            return "Cluster status: #{running_nodes => \(quoted(runningNodes)),stopped_nodes => []}\n" + after
-        }
-        guard hasState else { return before + after }
-        var text = "Cluster status: #{running_nodes =>\n                      \(quoted(runningNodes)),\n"
-        text += "                  stopped_nodes => \(quoted(stoppedNodes))}\n"
-        let widths = [max(4, nodes.map(\.node.count).max() ?? 0), 9, 7, 11, 3, 10, 7, 0]
-        func row(_ cells: [String]) -> String {
-            zip(cells, widths).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
-        }
-        text += row(["Node", "Role", "Votes", "State", "Lag", "Generation", "Clients", "Version"])
-        for node in nodes {
-            text += row([
-                node.node, node.role, node.leader ? "leader" : node.part, node.state, figure(node.lag),
-                figure(node.rulesGeneration), figure(node.clients), node.version,
-            ])
-            if let failure = node.failure { text += "  \(failure)\n" }
-        }
-        text += Self.sessionLog(of: nodes) + Self.facts(of: nodes)
-        text += (changes ?? []).lines { "\($0.text)." }
-        text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
-        let outlook =
-            switch missingLeader {
-            case _ where quorum == true: "quorum, changes are possible.\n"
-            case "elsewhere": "this node cannot reach the leader, and refuses changes.\n"
-            default: "no quorum, changes are refused; the current state stays active.\n"
-            }
-        text += outlook
-        if let newest = snapshots?.newest, let own = nodes.first(where: \.isSelf) {
-            text += "Last snapshot on \(own.node): \(Text.time(newest.time * 1000)).\n"
-        }
-        return before + text + after
-    }
-
-    private static func sessionLog(of nodes: [Node]) -> String {
-        let logs = nodes.compactMap { node in node.sessionLog.map { (name: node.node, log: $0) } }
-        guard !logs.isEmpty else { return "" }
-        let width = max(11, logs.map(\.name.count).max() ?? 0)
-        func row(_ cells: [String]) -> String {
-            zip(cells, [width, 8, 5, 10, 7, 11, 0]).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
-        }
-        var text = row(["Session log", "Part", "Voter", "Applied", "Lag", "Unconfirmed", "Leader"])
-        for (name, log) in logs {
-            let (applied, lag) = (log.applied.map { "\($0)" } ?? "-", log.lag.map { "\($0)" } ?? "-")
-            let votes = log.part == "lone" || log.voters.contains(name)
-            text += row([
-                name, log.part, votes ? "yes" : "no", applied, lag, "\(log.unconfirmedBytes) B", log.leader ?? "-",
-            ])
-            if let failure = log.failure { text += "  \(failure)\n" }
-        }
-        return text
-    }
-
-    private static func facts(of nodes: [Node]) -> String {
-        let width = max(5, nodes.map(\.node.count).max() ?? 0)
-        func row(_ cells: [String]) -> String {
-            zip(cells, [width, 11, 3, 11, 8, 9, 7, 8, 0]).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
-        }
-        func links(missing: [String]) -> String { "\(nodes.count - 1 - missing.count)/\(nodes.count - 1)" }
-        let down = Set(nodes.filter { $0.state == "down" }.map(\.node))
-        var text = row(["Facts", "State", "Lag", "Session lag", "Links in", "Links out", "Disk", "Clock", "Age"])
-        for node in nodes {
-            guard let facts = node.facts else {
-                text += row([node.node, "unknown"] + Array(repeating: "-", count: 7))
-                continue
-            }
-            text += row([
-                node.node, facts.state, facts.lag.map { "\($0)" } ?? "-", facts.sessionLag.map { "\($0)" } ?? "-",
-                links(missing: facts.missingInbound), links(missing: facts.missingOutbound), facts.disk,
-                facts.clockSkewMs.map(seconds) ?? "-", seconds(facts.ageMs),
-            ])
-            text += facts.faults.lines { "  \($0.message)" }
-            for (label, missing) in [("from", facts.missingInbound), ("to", facts.missingOutbound)] {
-                let running = missing.filter { !down.contains($0) }
-                if !running.isEmpty { text += "  no link \(label) \(running.joined(separator: ", "))\n" }
-            }
-        }
-        return text
-    }
-
-    private static func seconds(_ milliseconds: Int) -> String {
-        let tenths = (milliseconds.magnitude + 50) / 100
-        return "\(milliseconds < 0 && tenths > 0 ? "-" : "")\(tenths / 10).\(tenths % 10) s"
+            }, text: { "\(success)\n" + ClusterReport($0).text })
     }
 }
 
@@ -283,7 +195,8 @@ extension EvacuationOperations.Plan {
             text += "\(name.padded(to: width))  \("\(count)".padded(to: 7))  \(given)\n"
         }
         guard !donors.isEmpty, !recipients.isEmpty else { return text + "The nodes are balanced.\n" }
-        text += "\(moves) clients \(dryRun ? "would move" : "are moving") to \(recipients.joined(separator: ", "))"
+        text +=
+            "\(moves.counting("client")) \(dryRun ? "would move" : moves == 1 ? "is moving" : "are moving") to \(recipients.joined(separator: ", "))"
         return text + (dryRun ? "; nothing was done.\n" : ".\nNext: sluice ctl cluster status shows the progress\n")
     }
 }

@@ -9,6 +9,9 @@ struct Ctl: ParsableCommand {
         discussion: """
             `sluice ctl help` lists all commands, and each has its own --help.
 
+            Lists are tables on a terminal. A script that has one, as with `ssh -t` or `docker exec -t`, sets \
+            SLUICE_OUTPUT=plain for the piped form; SLUICE_OUTPUT=terminal prints tables into a pipe.
+
             Exit codes: 0 done, 1 failed, 2 usage, 3 node not reachable, 4 not found, 5 conflict.
             """,
         subcommands: [
@@ -16,7 +19,8 @@ struct Ctl: ParsableCommand {
             AuditCommand.self,
             ClientCommands.self, SubscriptionCommands.self, TopicCommands.self, PublishCommand.self,
             RetainerCommands.self,
-            DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, SinkCommands.self, SourceCommands.self,
+            DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, ActionCommands.self, SinkCommands.self,
+            SourceCommands.self,
             PayloadCommands.self, DeadLetterCommands.self,
             ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
             AccessCommands.self,
@@ -89,7 +93,9 @@ struct Ctl: ParsableCommand {
         let names = commands.map(\.words)
         let group = names.filter { $0.hasPrefix(name.prefix { $0 != " " } + " ") }
         let hint =
-            didYouMean(name, names).map { "; did you mean \"\($0)\"?" }
+            didYouMean(name, names + configuration.subcommands.map { $0._commandName }).map {
+                "; did you mean \"\($0)\"?"
+            }
             ?? (group.isEmpty ? "" : "; the commands are \(group.joined(separator: ", "))")
         return ControlError(.invalid, "there is no command \"\(name)\"\(hint)\nNext: sluice ctl help")
     }

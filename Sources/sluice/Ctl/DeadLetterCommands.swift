@@ -1,5 +1,6 @@
 import Access
 import ArgumentParser
+import Buffers
 import Control
 import RowQueue
 
@@ -10,7 +11,9 @@ struct DeadLetterCommands: ParsableCommand {
 
     struct Filter: ParsableArguments {
         @Argument(help: "A dead letter's number, a webhook-id or a message id.") var id: String?
-        @Option(help: "Only the dead letters of this sink or rule.") var sink: String?
+        @Option(
+            name: [.customLong("action"), .long],
+            help: .init("Only the dead letters of this action or rule.", valueName: "name")) var sink: String?
         @Option(help: "Only dead letters whose cause contains this text.") var cause: String?
         @Option(help: "The start time: a duration such as 2h, or an RFC 3339 time.") var since: String?
         @Option(help: "The end time.") var until: String?
@@ -24,7 +27,7 @@ struct DeadLetterCommands: ParsableCommand {
     }
 
     struct List: NodeCommand {
-        static let configuration = command("list", "Count dead letters by sink and cause.")
+        static let configuration = command("list", "Count dead letters by action and cause.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Flag(help: "With --json, include the dead letters of all rules.") var withRules = false
@@ -40,10 +43,14 @@ struct DeadLetterCommands: ParsableCommand {
             } json: {
                 $0
             } text: { groups in
-                let lines = groups.lines(or: "No dead letters.") {
-                    let example = $0.response.isEmpty ? $0.error : String($0.response.prefix(200))
-                    return
-                        "\(ShortForm.naming($0.sink))  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \(example.escaped)"
+                let lines = groups.listed(or: "No dead letters.") {
+                    "\(ShortForm.naming($0.sink))  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \($0.example.escaped)"
+                } row: {
+                    [
+                        Cell("Action or rule", ShortForm.naming($0.sink)), Cell("Cause", $0.cause),
+                        Cell("Count", count: $0.count), Cell("First", Text.shortTime(Text.time($0.firstAt)), .minor),
+                        Cell("Last", Text.shortTime(Text.time($0.lastAt))), Cell("Example", $0.example, .text),
+                    ]
                 }
                 return lines
                     + (groups.isEmpty
@@ -71,7 +78,7 @@ struct DeadLetterCommands: ParsableCommand {
 
     struct Replay: NodeCommand {
         static let configuration = command(
-            "replay", "Requeue dead letters for their sinks, or evaluate them again for their rules.")
+            "replay", "Requeue dead letters for their actions, or evaluate them again for their rules.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Option(help: "Send them to this action instead of the original one.") var to: String?
@@ -107,7 +114,7 @@ struct DeadLetterCommands: ParsableCommand {
         }
     }
 
-    private static func letters(_ count: Int) -> String { "\(count) dead letter\(count == 1 ? "" : "s")" }
+    private static func letters(_ count: Int) -> String { count.counting("dead letter") }
 
     private static func details(_ letter: DeadLetterRecord) -> String {
         let fields = Text.fields(
@@ -121,4 +128,8 @@ struct DeadLetterCommands: ParsableCommand {
             ])
         return "Dead letter \(letter.number):\n\(fields)Request:\n\(letter.request.details)"
     }
+}
+
+extension DeadLetterOperations.Group {
+    fileprivate var example: String { response.isEmpty ? error : String(response.prefix(200)) }
 }

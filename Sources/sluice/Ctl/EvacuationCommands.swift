@@ -1,4 +1,5 @@
 import ArgumentParser
+import Buffers
 import Control
 
 struct EvacuationCommands: ParsableCommand {
@@ -45,11 +46,12 @@ struct EvacuationCommands: ParsableCommand {
                 guard .now - lastProgress < .seconds(10) else {
                     throw ControlError(
                         .rejected,
-                        "the clients have moved, but \(status.undelivered) rows are queued in stalled sinks: a stop would lose them\n"
-                            + "Next: sluice ctl sinks list shows which; start their receivers, or stop the node anyway")
+                        "the clients have moved, but stalled actions have \(status.undelivered.counting("queued row")), which a stop would lose\n"
+                            + "Next: sluice ctl actions list shows which; start their receivers, or stop the node anyway"
+                    )
                 }
-                return "\(status.state.rawValue): \(status.clients) clients, \(status.moved) moved"
-                    + (status.undelivered > 0 ? ", \(status.undelivered) rows in sinks" : "")
+                return "\(status.state.rawValue): \(status.clients.counting("client")), \(status.moved) moved"
+                    + (status.undelivered > 0 ? ", \(status.undelivered.counting("row")) queued" : "")
             }
             status.warning = warning
             try node.print(status, text: details(status) + (warning.map { "Warning: \($0)\n" } ?? ""))
@@ -76,9 +78,10 @@ struct EvacuationCommands: ParsableCommand {
             ]
         }
         fields += [("clients", status.clients), ("sessions", status.sessions)]
-        if status.undelivered > 0 { fields.append(("in sinks", "\(status.undelivered) rows")) }
+        if status.undelivered > 0 { fields.append(("in sinks", Text.count(status.undelivered, "row"))) }
         if status.stored > 0 {
-            fields.append(("on disk", "\(status.stored) rows, which survive a restart"))
+            fields.append(
+                ("on disk", "\(status.stored.counting("row, which survives", "rows, which survive")) a restart"))
         }
         return "\(status.node) \(sentence(status))\n" + Text.fields(width: 8, fields)
     }
@@ -91,7 +94,7 @@ struct EvacuationCommands: ParsableCommand {
             "is waiting for load balancers to see that it is unavailable; its clients stay until then."
         case .evictingClients: "is moving its clients to other nodes."
         case .emptyingSinks:
-            "has no clients; a stop would lose the undelivered rows in its sinks.\nNext: sluice ctl sinks list"
+            "has no clients; a stop would lose the undelivered rows in its sinks.\nNext: sluice ctl actions list"
         case .waitingTargets: "accepts clients because no other node does; they move as soon as one does."
         case .drained: "has no clients and accepts none.\nNext: sluice ctl node undrain, to accept clients again"
         }

@@ -1,6 +1,5 @@
 import Access
 import Control
-import Glibc
 import Management
 import RowQueue
 
@@ -52,11 +51,8 @@ extension ControlClient {
 }
 
 extension Optional where Wrapped == Health {
-    /// For the `health=` of a list.
+    /// For a list.
     var word: String { (self ?? .notReported).state.rawValue }
-
-    /// For the lines that have EMQX's form, which scripts parse: nil unless the output is a terminal.
-    var wordForTerminal: String? { isatty(STDOUT_FILENO) == 1 ? word : nil }
 
     func fields(width: Int) -> String {
         let health = self ?? .notReported

@@ -1,6 +1,5 @@
 import Control
 import Dispatch
-import Glibc
 import Management
 
 /// Shows on a terminal what the joins and leaves are waiting for, while a command waits for its answer.
@@ -9,7 +8,7 @@ final class MembershipProgressLine {
     private let polling = DispatchGroup()
 
     init(_ client: ControlClient) {
-        guard isatty(2) == 1 else { return }
+        guard Terminal.isInteractive(2) else { return }
         DispatchQueue.global().async(group: polling) { [stopping] in
             let line = ProgressLine()
             defer { line.clear() }

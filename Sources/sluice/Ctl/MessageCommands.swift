@@ -50,7 +50,11 @@ struct TopicCommands: ParsableCommand {
     }
 
     private static func lines(_ routes: [MessageOperations.Route]) -> String {
-        routes.flatMap { route in route.nodes.map { "\(route.topic.escaped) -> \($0)" } }.lines(or: "No topics.") { $0 }
+        routes.filter { !$0.nodes.isEmpty }.listed(or: "No topics.") { route in
+            route.nodes.map { "\(route.topic.escaped) -> \($0)" }.joined(separator: "\n")
+        } row: {
+            [Cell("Filter", $0.topic), Cell("Nodes", $0.nodes.joined(separator: ", "), .text)]
+        }
     }
 }
 
@@ -74,7 +78,11 @@ struct RetainerCommands: ParsableCommand {
         @Argument(help: "Only topics that this filter matches.") var filter: String?
 
         func run(on node: NodeSession) throws {
-            try node.show(MessageOperations.retainedTopics, .init(filter: filter)) { $0.lines(\.escaped) }
+            try node.show(MessageOperations.retainedTopics, .init(filter: filter)) { topics in
+                topics.listed(or: Terminal.isForPeople() ? "No retained messages." : nil, line: \.escaped) {
+                    [Cell("Topic", $0)]
+                }
+            }
         }
     }
 
@@ -114,10 +122,16 @@ struct DelayedCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(MessageOperations.delayed, Empty()) { messages in
-                messages.lines(or: "No delayed messages.") {
+            try node.list(MessageOperations.delayed, Empty()) { messages in
+                messages.listed(or: "No delayed messages.") {
                     "\($0.msgid) -> topic:\($0.topic.escaped) qos:\($0.qos) retain:\($0.retain ? 1 : 0) bytes:\($0.payloadBytes) "
                         + "from:\($0.fromClientid?.escaped ?? "undefined") expected_at:\($0.expectedAt)"
+                } row: {
+                    [
+                        Cell("Message", $0.msgid), Cell("Topic", $0.topic), Cell("Due", Text.shortTime($0.expectedAt)),
+                        Cell("From", $0.fromClientid, .minor), Cell("QoS", count: $0.qos, .minor),
+                        Cell("Retain", flag: $0.retain, .minor), Cell("Bytes", count: $0.payloadBytes, .minor),
+                    ]
                 }
             }
         }
@@ -143,8 +157,10 @@ struct ExclusiveCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(MessageOperations.exclusive, Empty()) { all in
-                all.lines(or: "No exclusive subscriptions.") {
+                all.listed(or: "No exclusive subscriptions.") {
                     "topic:\($0.topic.escaped) -> ClientId:\($0.clientid.escaped)"
+                } row: {
+                    [Cell("Filter", $0.topic), Cell("Client", $0.clientid)]
                 }
             }
         }

@@ -27,8 +27,8 @@ struct StatusCommand: NodeCommand {
             }
             if !status.ready { text += "It is not ready for clients: \(status.problems.joined(separator: "; "))\n" }
             if !status.alarms.isEmpty {
-                text +=
-                    "Active alarms: \(status.alarms.joined(separator: ", ")). For details: sluice ctl alarms activated\n"
+                let names = Terminal.isForPeople() ? status.alarms.map(Text.alarmName) : status.alarms
+                text += "Active alarms: \(names.joined(separator: ", ")). For details: sluice ctl alarms activated\n"
             }
             return text + (status.health?.text ?? "")
         }
@@ -46,7 +46,10 @@ struct BrokerCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(NodeOperations.broker, Empty()) { broker in
                 let seconds = broker.uptimeMs / 1000
-                let uptime = "\(seconds / 3600) hours, \(seconds / 60 % 60) minutes, \(seconds % 60) seconds"
+                let uptime = [
+                    Text.count(seconds / 3600, "hour"), Text.count(seconds / 60 % 60, "minute"),
+                    Text.count(seconds % 60, "second"),
+                ].joined(separator: ", ")
                 return Text.fields(
                     width: 10, indent: "",
                     [
@@ -72,7 +75,11 @@ struct BrokerCommands: ParsableCommand {
     }
 
     private static func figures(_ values: [String: Int]) -> String {
-        values.sorted(by: <).lines { "\($0.key.padded(to: 30)): \($0.value)" }
+        values.sorted(by: <).listed(or: nil) {
+            "\($0.key.padded(to: 30)): \($0.value)"
+        } row: {
+            [Cell("Name", $0.key), Cell("Value", count: $0.value)]
+        }
     }
 }
 
@@ -90,26 +97,39 @@ struct ListenerCommands: ParsableCommand {
             func judged(_ listeners: [NodeOperations.Listener]) throws -> [NodeOperations.Listener] {
                 try listeners.map { try health.adding(to: $0) }
             }
-            try node.show(NodeOperations.listeners, Empty(), completing: judged) { listeners in
-                listeners.map { listener in
-                    let limits = [listener.maxConns, listener.maxConnsPerAddress].map { $0.string ?? $0.text }
-                    return "\(listener.id)\n"
-                        + Text.fields(
-                            width: 21,
-                            [
-                                ("listen_on", listener.listenOn), ("running", listener.running),
-                                ("current_conn", listener.currentConn), ("max_conns", limits[0]),
-                                ("max_conns_per_address", limits[1]), ("refused", listener.refused),
-                                ("refused_by_address", listener.refusedByAddress),
-                                (
-                                    "login",
-                                    listener.login.map { "\($0.state.rawValue) (\($0.reason.text))" } ?? "unknown"
-                                ),
-                                ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
-                            ])
-                        + listener.health.fields(width: 21)
-                }.joined()
+            try node.list(NodeOperations.listeners, Empty(), completing: judged) {
+                $0.listed(or: Terminal.isForPeople() ? "No listeners." : nil, line: lines, row: row)
             }
+        }
+
+        private func lines(_ listener: NodeOperations.Listener) -> String {
+            let limits = [listener.maxConns, listener.maxConnsPerAddress].map { $0.string ?? $0.text }
+            let fields = Text.fields(
+                width: 21,
+                [
+                    ("listen_on", listener.listenOn), ("running", listener.running),
+                    ("current_conn", listener.currentConn), ("max_conns", limits[0]),
+                    ("max_conns_per_address", limits[1]), ("refused", listener.refused),
+                    ("refused_by_address", listener.refusedByAddress),
+                    ("login", listener.login.map { "\($0.state.rawValue) (\($0.reason.text))" } ?? "unknown"),
+                    ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
+                ])
+            return String("\(listener.id)\n\(fields)\(listener.health.fields(width: 21))".dropLast())
+        }
+
+        private func row(_ listener: NodeOperations.Listener) -> [Cell] {
+            let anonymous = listener.login.map { $0.state == .open ? 0 : $0.clientsWithoutLogin } ?? 0
+            let problem = listener.health.flatMap { $0.state.needsAttention ? $0 : nil }
+            return [
+                Cell("Listener", listener.id), Cell("Address", listener.listenOn),
+                Cell("Running", flag: listener.running),
+                Cell("Login", listener.login?.state.rawValue ?? "unknown"), Cell("Health", listener.health.word),
+                Cell("Clients", count: listener.currentConn),
+                Cell("Without login", count: anonymous > 0 ? anonymous : nil),
+                Cell("Refused", count: listener.refused, .minor),
+                Cell("Limit", count: listener.maxConns.integer, .minor),
+                Cell(note: problem?.message), Cell(note: problem?.next.map { "Next: \($0)" }),
+            ]
         }
     }
 
@@ -158,7 +178,7 @@ struct AlarmCommands: ParsableCommand {
         static let configuration = command("list", "List active and deactivated alarms.")
         @OptionGroup var target: ClusterTarget
 
-        func run(on node: NodeSession) throws { try node.show(AlarmOperations.list, .init(), text: lines) }
+        func run(on node: NodeSession) throws { try node.list(AlarmOperations.list, .init(), text: lines) }
     }
 
     struct Activated: NodeCommand {
@@ -166,7 +186,7 @@ struct AlarmCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(AlarmOperations.list, .init(activated: true), text: lines)
+            try node.list(AlarmOperations.list, .init(activated: true), text: lines)
         }
     }
 
@@ -175,7 +195,7 @@ struct AlarmCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(AlarmOperations.list, .init(activated: false), text: lines)
+            try node.list(AlarmOperations.list, .init(activated: false), text: lines)
         }
     }
 
@@ -184,14 +204,30 @@ struct AlarmCommands: ParsableCommand {
         @OptionGroup var target: NodeTarget
         @Argument(help: "The alarm's name.") var name: String
 
-        func run(on node: NodeSession) throws { try node.change(AlarmOperations.deactivate, Target(id: name)) }
+        func run(on node: NodeSession) throws {
+            let active = try node.client.run(AlarmOperations.list, .init(activated: true)).map(\.name)
+            let named = active.contains(name) ? [name] : active.filter { Text.alarmName($0) == name }
+            guard named.count <= 1 else {
+                throw ControlError(
+                    .invalid,
+                    "\"\(name)\" matches several alarms: \(named.joined(separator: ", "))\nNext: name one of them")
+            }
+            try node.change(AlarmOperations.deactivate, Target(id: named.first ?? name))
+        }
     }
 
     private static func lines(_ alarms: [AlarmRecord]) -> String {
-        alarms.lines(or: "No alarms.") {
+        alarms.listed(or: "No alarms.") {
             let end = $0.deactivateAt.map { ", deactivate_at=\($0)" } ?? ""
             return
                 "Alarm(name=\($0.name), activated=\($0.activated), activate_at=\($0.activateAt)\(end), duration=\($0.duration)ms, message=\($0.message))"
+        } row: {
+            [
+                Cell("Alarm", Text.alarmName($0.name)), Cell("State", $0.activated ? "active" : "ended"),
+                Cell("Since", Text.shortTime($0.activateAt)),
+                Cell("Until", $0.deactivateAt.map(Text.shortTime), .minor),
+                Cell("Message", $0.message, .text),
+            ]
         }
     }
 }
@@ -218,15 +254,24 @@ struct AuditCommand: NodeCommand {
     @Option(help: "How many entries to show, up to 10000.") var limit = 50
 
     func run(on node: NodeSession) throws {
-        try node.show(NodeOperations.audit, .init(limit: limit)) { entries in
-            entries.lines(or: "No changes.") {
+        try node.list(NodeOperations.audit, .init(limit: limit)) { entries in
+            entries.listed(or: "No changes.") {
                 let address = $0.address.isEmpty ? "" : " from \($0.address)"
-                let isAboutRules = ["objects.", "rules.", "sinks.", "dlq."].contains(where: $0.operation.hasPrefix)
-                let target = isAboutRules ? ShortForm.naming($0.target) : $0.target
                 return
-                    "\($0.time)  \($0.operation) \(target)  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
+                    "\($0.time)  \($0.operation) \(subject($0))  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
                     .escaped
+            } row: {
+                [
+                    Cell("Time", Text.shortTime($0.time)), Cell("Operation", $0.operation), Cell("Target", subject($0)),
+                    Cell("Result", $0.result), Cell("From", $0.address, .minor),
+                    Cell("By", "\($0.callerKind) \($0.caller)", .text),
+                ]
             }
         }
+    }
+
+    private func subject(_ entry: AuditEntry) -> String {
+        let isAboutRules = ["objects.", "rules.", "sinks.", "dlq."].contains(where: entry.operation.hasPrefix)
+        return isAboutRules ? ShortForm.naming(entry.target) : entry.target
     }
 }

@@ -1,9 +1,11 @@
 import Access
 import ArgumentParser
+import Buffers
 import ConfigSchema
 import Control
 import JSONTree
 import Management
+import RowQueue
 
 /// Runs a command's operations and prints their results.
 struct NodeSession {
@@ -68,26 +70,67 @@ struct NodeSession {
         try show(operation, request) { Text.done(note: $0.note) }
     }
 
-    /// Prints a whole list, which it fetches page by page.
+    /// Prints a whole list, of which it holds one page at a time.
     func list<Request, Item>(
         _ operation: ControlOperation<Request, Page<Item>>, _ request: (Window) -> Request, cursor: (Item) -> [String],
-        empty: String, line: (Item) -> String
+        text: ([Item]) -> String
     ) throws {
-        var (items, missing): ([Item], Set<String>) = ([], [])
+        var last: [String]?
+        var missing: Set<String> = []
         while true {
-            let window = Window(
-                limit: Window.maxLimit, isLocal: !isClusterWide, after: items.last.map(cursor), countLimit: 0)
+            let window = Window(limit: Window.maxLimit, isLocal: !isClusterWide, after: last, countLimit: 0)
             let page = try client.run(operation, request(window))
-            items += page.data
             missing.formUnion(page.missingNodes)
-            guard page.count > window.limit, !page.data.isEmpty else { break }
+            guard let item = page.data.last else { break }
+            if isJSON {
+                // The page's items without its own brackets.
+                Console.write(
+                    (last == nil ? "[" : ",").utf8
+                        + (try ControlJSON.encode(page.data, pretty: true)).dropFirst().dropLast(2))
+            } else {
+                write(text(page.data))
+            }
+            last = cursor(item)
+            guard page.count > window.limit else { break }
         }
-        try print(items, text: items.lines(or: empty, line))
+        if last == nil { try print([Item](), text: text([])) } else if isJSON { Console.write("\n]\n") }
         try reportMissing(missing.sorted().map { "\($0) did not answer" })
+        try noteOtherNodes()
+    }
+
+    /// For a list of what each node has for itself.
+    func list<Request, Item>(
+        _ operation: ControlOperation<Request, [Item]>, _ request: Request,
+        completing: ([Item]) throws -> [Item] = { $0 }, text: ([Item]) -> String
+    ) throws {
+        try show(operation, request, completing: completing, text: text)
+        try noteOtherNodes()
+    }
+
+    /// Tells a person that a list covers only one node of a cluster.
+    private func noteOtherNodes() throws {
+        guard !isClusterWide, !isJSON, Terminal.isForPeople(2),
+            let nodes = try client.run(ClusterOperations.status, Empty()).nodes, nodes.count > 1,
+            let own = nodes.first(where: \.isSelf)
+        else { return }
+        Problems.print(line: "This covers only \(own.node.escaped). Add --all-nodes for all \(nodes.count) nodes.")
     }
 
     func print(_ json: any Encodable, text: String) throws {
-        Console.write(isJSON ? try ControlJSON.encode(json, pretty: true) + "\n".utf8 : Array(text.utf8))
+        guard isJSON else { return write(text) }
+        Console.write(try ControlJSON.encode(json, pretty: true) + "\n".utf8)
+    }
+
+    /// On a terminal, no text from a client, a receiver or a rule can move the cursor or change colours.
+    private func write(_ text: String) {
+        var text = text
+        if Terminal.isForPeople() {
+            text = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map { line in
+                line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
+                    .map { TextTable.measured(String(decoding: $0, as: UTF8.self)).text }.joined(separator: "\t")
+            }.joined(separator: "\n")
+        }
+        Console.write(text)
     }
 
     func reportMissing(_ reasons: [String]) throws {
@@ -122,8 +165,28 @@ enum Text {
         }.joined()
     }
 
-    /// Aligned columns of escaped cells.
-    static func table(_ rows: [[String]]) -> String { TextTable(fitting: rows).lines(rows) }
+    /// Aligned columns of escaped cells, below the titles in the first row.
+    static func table(_ rows: [[String]]) -> String {
+        guard Terminal.isForPeople(), rows.count > 1 else { return TextTable(fitting: rows).lines(rows) }
+        return TerminalTable(rows.dropFirst().map { zip(rows[0], $0).map { Cell($0, $1) } }).text
+    }
+
+    /// A count in a line that scripts read, which has the singular only on a terminal.
+    static func count(_ number: Int, _ noun: String) -> String {
+        Terminal.isForPeople() ? number.counting(noun) : "\(number) \(noun)s"
+    }
+
+    /// An RFC 3339 time for a table: without its fraction of a second, and with `Z` for UTC.
+    static func shortTime(_ time: String) -> String {
+        let zone = time.dropFirst(19).drop { $0 == "." || $0.isNumber }
+        return "\(time.prefix(19))\(zone == "+00:00" ? "Z" : zone)"
+    }
+
+    /// What people call the alarm `kind:id`. `ctl alarms deactivate` accepts it.
+    static func alarmName(_ name: String) -> String {
+        guard let colon = name.firstIndex(of: ":") else { return name }
+        return String(name[...colon]) + ShortForm.naming(String(name[colon...].dropFirst()))
+    }
 
     static func time(_ milliseconds: some BinaryInteger) -> String {
         Timestamp.rfc3339(milliseconds: Int64(milliseconds))

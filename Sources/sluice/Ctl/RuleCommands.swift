@@ -1,5 +1,6 @@
 import Access
 import ArgumentParser
+import Buffers
 import Control
 import RowQueue
 import RuleFiles
@@ -36,16 +37,21 @@ struct RuleCommands: ParsableCommand {
                 RuleOperations.list, Empty(), completing: judged, json: \.rules, merging: node.isJSON ? summed : nil
             ) { listing in
                 let shown = ShortForm.naming(among: listing.rules.map(\.id))
-                let rules = listing.rules.map {
-                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)"
-                        + ($0.health.wordForTerminal.map { ", health=\($0)}" } ?? "}")
+                let rules = listing.rules.listed(or: listing.missing.isEmpty ? "No rules." : nil) {
+                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)}"
+                } row: {
+                    [
+                        Cell("Rule", shown($0.id)),
+                        Cell("Name", $0.name == $0.id ? nil : ShortForm.naming($0.name), .minor),
+                        Cell("Enabled", flag: $0.enable), Cell("Health", $0.health.word),
+                        Cell("From", $0.firstFilter, .minor),
+                        Cell("Description", $0.description, .text),
+                    ]
                 }
-                return
-                    (rules
-                    + listing.missing.sorted(by: <).map {
+                return rules
+                    + listing.missing.sorted(by: <).lines {
                         ShortForm.naming("\($0.key) cannot run on this node: \($0.value)")
-                    })
-                    .lines(or: "No rules.") { $0 }
+                    }
             }
         }
     }
@@ -122,11 +128,20 @@ struct RuleCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(RuleOperations.history, Empty()) { generations in
-                generations.lines(or: "No generations.") { entry in
+                generations.listed(or: "No generations.") { entry in
                     let mark = entry.generation == generations[0].generation ? "*" : " "
                     let change = "+\(entry.added.count) ~\(entry.changed.count) -\(entry.removed.count)"
                     return "\(mark) \(entry.generation)  \(Text.time(entry.time * 1000))  \(change)  by \(entry.by)"
                         + (entry.note.isEmpty ? "" : " (\(entry.note))")
+                } row: { entry in
+                    let isActive = entry.generation == generations[0].generation
+                    return [
+                        Cell("Generation", "\(entry.generation)" + (isActive ? " (active)" : "")),
+                        Cell("Time", Text.shortTime(Text.time(entry.time * 1000))), Cell("By", entry.by),
+                        Cell("Added", count: entry.added.count, .minor),
+                        Cell("Changed", count: entry.changed.count, .minor),
+                        Cell("Removed", count: entry.removed.count, .minor), Cell("Note", entry.note, .text),
+                    ]
                 }
             }
         }
@@ -156,6 +171,8 @@ extension RuleOperations.Change {
 }
 
 extension RuleRecord {
+    fileprivate var firstFilter: String? { from.first.map { from.count > 1 ? "\($0) and \(from.count - 1) more" : $0 } }
+
     fileprivate var details: String {
         func section(_ title: String, _ lines: [String]) -> String {
             lines.isEmpty ? "" : "\(title):\n" + lines.lines { "  \($0)" }
@@ -179,7 +196,7 @@ extension RuleRecord {
             ),
         ]
         let memory = remembers.sorted { $0.key < $1.key }.map {
-            "\($0.key.padded(to: 24)): \($0.value.keys) keys, \($0.value.forgotten) forgotten"
+            "\($0.key.padded(to: 24)): \(Text.count($0.value.keys, "key")), \($0.value.forgotten) forgotten"
         }
         let letters = deadLetters.map { "Dead letters:\n\(Self.lines($0))\n" } ?? ""
         let head = sections.map(section).joined() + "Actions:\n" + actions.lines(Self.lines)
@@ -195,7 +212,7 @@ extension RuleRecord {
 extension RuleRecord.LastError {
     fileprivate var place: [String] {
         let parts = [clientid.map { "client \($0)" }, topic.map { "topic \($0)" }].compactMap { $0 }
-        return parts.isEmpty ? [] : [parts.joined(separator: ", ")]
+        return parts.isEmpty ? [] : [parts.joined(separator: ", ").escaped]
     }
 }
 
@@ -212,11 +229,17 @@ extension RuleStateOperations.State {
             ("Results", "\(results), \(resultBytes) bytes queued"),
         ]
         facts += rejected.filter { $0.value > 0 }.sorted(by: <).map { ("Rejected", "\($0.value) \($0.key)") }
-        if draining > 0 { facts.append(("Draining", "\(draining) earlier \(draining == 1 ? "version" : "versions")")) }
-        let listing = entries.lines(or: key.map { "There is no key \"\($0)\"." } ?? "No keys to list.") { entry in
+        if draining > 0 { facts.append(("Draining", draining.counting("earlier version"))) }
+        let listing = entries.listed(or: key.map { "There is no key \"\($0)\"." } ?? "No keys to list.") { entry in
             let next = entry.status == "firing" ? "next row" : "due"
             let times = [entry.since.map { " since \(Text.time($0))" }, entry.due.map { ", \(next) \(Text.time($0))" }]
             return "\(entry.key.escaped)  \(entry.status)\(times.compactMap { $0 }.joined())  \(entry.values.text)"
+        } row: {
+            [
+                Cell("Key", $0.key), Cell("Status", $0.status),
+                Cell("Since", $0.since.map { Text.shortTime(Text.time($0)) }),
+                Cell("Due", $0.due.map { Text.shortTime(Text.time($0)) }), Cell("Values", $0.values.text, .text),
+            ]
         }
         return options.lines { $0 } + facts.lines { "\($0.padded(to: 13)): \($1)" } + listing
     }

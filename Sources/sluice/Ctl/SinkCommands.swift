@@ -1,22 +1,28 @@
 import Access
 import ArgumentParser
+import Buffers
 import Control
 import FoundationEssentials
 import RowQueue
 
-struct SinkCommands: ParsableCommand {
+struct ActionCommands: ParsableCommand {
     static let configuration = group(
-        "sinks", "Webhooks, databases, brokers, files and archives that rules write to.",
-        [
-            List.self, Show.self, Deliveries.self, SinkRequests.self, Pause.self, Resume.self, Retry.self, Skip.self,
-            Test.self,
-        ])
+        "actions", "Webhooks, databases, brokers, files and archives that rules write to.", SinkCommands.members)
+}
+
+struct SinkCommands: ParsableCommand {
+    static let configuration = group("sinks", "Another name for actions.", members)
+
+    static let members: [any ParsableCommand.Type] = [
+        List.self, Show.self, Deliveries.self, SinkRequests.self, Pause.self, Resume.self, Retry.self, Skip.self,
+        Test.self,
+    ]
 
     static let idHelp: ArgumentHelp =
-        "The sink's type:name, or the name of a webhook, an archive, an inline action or a rule."
+        "The action's type:name, or the name of a webhook, an archive, an inline action or a rule."
 
     struct List: NodeCommand {
-        static let configuration = command("list", "List sinks.")
+        static let configuration = command("list", "List actions.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
@@ -30,13 +36,17 @@ struct SinkCommands: ParsableCommand {
             try node.show(SinkOperations.list, .init(includesDisabled: true), completing: judged, merging: own) {
                 sinks in
                 let shown = ShortForm.naming(among: sinks.map(\.id))
-                return sinks.lines(or: "No sinks.") { $0.line(as: shown($0.id)) }
+                return sinks.listed(or: Terminal.isForPeople() ? "No actions." : "No sinks.") {
+                    $0.line(as: shown($0.id))
+                } row: {
+                    $0.row(as: shown($0.id))
+                }
             }
         }
     }
 
     struct Show: NodeCommand {
-        static let configuration = command("show", "Show a sink, its counters and its last refusal.")
+        static let configuration = command("show", "Show an action, its counters and its last refusal.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 
@@ -50,14 +60,14 @@ struct SinkCommands: ParsableCommand {
     }
 
     struct Deliveries: NodeCommand {
-        static let configuration = command("deliveries", "List a sink's latest requests.")
+        static let configuration = command("deliveries", "List an action's latest requests.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 
         func run(on node: NodeSession) throws {
             try node.show(
                 SinkOperations.deliveries, Target(id: id), merging: { AttemptRecord.merging($0.answers) },
-                text: { $0.lines(or: "No deliveries.", \.line) })
+                text: { $0.listed(or: "No deliveries.", line: \.line, row: \.row) })
         }
     }
 
@@ -96,11 +106,11 @@ struct SinkCommands: ParsableCommand {
                 let name = ShortForm.naming(result.id)
                 guard !result.paused else {
                     return
-                        "The back-off of \(name) has ended, but it is paused.\nNext: sluice ctl sinks resume '\(id)'\n"
+                        "The back-off of \(name) has ended, but it is paused.\nNext: sluice ctl actions resume '\(id)'\n"
                 }
                 guard result.rows > 0 else { return "No row of \(name) was waiting for a retry.\n" }
-                return "Retrying \(result.rows) \(result.rows == 1 ? "row" : "rows") of \(name).\n"
-                    + "Next: sluice ctl sinks show '\(id)'\n"
+                return "Retrying \(result.rows.counting("row")) of \(name).\n"
+                    + "Next: sluice ctl actions show '\(id)'\n"
             }
         }
     }
@@ -138,8 +148,19 @@ struct SinkCommands: ParsableCommand {
 }
 
 extension SinkRecord {
+    private var words: [String] { [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags }
+
+    fileprivate func row(as id: String) -> [Cell] {
+        [
+            Cell("Action", id), Cell("Type", type, .minor), Cell("Health", health.word),
+            Cell("Queued", count: clusterQueued), Cell("Delivered", count: metrics["success"]),
+            Cell("Failed", count: metrics["failed"]), Cell("Dropped", count: metrics["dropped"]),
+            Cell("Unaffected", count: metrics["unaffected"].flatMap { $0 > 0 ? $0 : nil }, .minor),
+            Cell("Sender", senderField?.value, .minor), Cell("Status", words.joined(separator: ", "), .text),
+        ]
+    }
+
     fileprivate func line(as id: String) -> String {
-        let words = [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
         let counters =
             ["queuing=\(clusterQueued - (metrics["inflight"] ?? 0))"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
@@ -159,14 +180,14 @@ extension SinkRecord {
             "rows are waiting for earlier rows with their order key; another `order` or a `batch` sends more at once",
         "receiver": "the receiver responds no faster, or requests are waiting for a retry",
         "rate_limit": "the action's rate limit is reached",
-        "breaker": "requests have failed, so only probes are sent; `sluice ctl sinks retry` tries again at once",
+        "breaker": "requests have failed, so only probes are sent; `sluice ctl actions retry` tries again at once",
         "pause": "an operator has paused it",
     ]
 
     fileprivate func details(askedAs name: String) -> String {
         var text = "Id:\n  \(ShortForm.naming(id))\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
         if draining { text += ", removed: delivering its remaining rows" }
-        if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(name)" }
+        if paused { text += "\n  paused; to continue: sluice ctl actions resume \(name)" }
         text += "\n" + problems.lines { "  \(ShortForm.naming($0))" }
         if let (label, cores) = senderField {
             text += "Cluster:\n" + Text.fields(width: 24, [(label, cores), ("queued rows", clusterQueued)])
@@ -181,6 +202,17 @@ extension SinkRecord {
 }
 
 extension AttemptRecord {
+    fileprivate var row: [Cell] {
+        let details = [error == "HTTP status \(status ?? 0)" ? nil : error, location, String(response.prefix(200))]
+        return [
+            Cell("Time", Text.shortTime(Text.time(at))), Cell("Outcome", outcome), Cell("Status", count: status),
+            Cell("Id", id), Cell("Attempt", count: attempt, .minor), Cell("Rows", count: rows, .minor),
+            Cell("Duration", timingsMs["total"].map { "\($0.fixedPoint(1)) ms" }, .minor), Cell("Node", node, .minor),
+            Cell("Message", messageId, .minor),
+            Cell("Detail", details.compactMap(\.self).filter { !$0.isEmpty }.joined(separator: "; "), .text),
+        ]
+    }
+
     fileprivate var line: String {
         var parts = [
             Text.time(at), outcome.padded(to: 9), "status=\(status.map { "\($0)" } ?? "none")", "attempt=\(attempt)",

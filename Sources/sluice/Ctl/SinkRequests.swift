@@ -5,7 +5,7 @@ import Control
 import RowQueue
 
 struct SinkRequests: NodeCommand {
-    static let configuration = command("requests", "Search the archived outcomes of a sink's rows, newest first.")
+    static let configuration = command("requests", "Search the archived outcomes of an action's rows, newest first.")
 
     @OptionGroup var target: NodeTarget
     @Argument(help: SinkCommands.idHelp) var id: String
@@ -63,7 +63,7 @@ struct SinkRequests: NodeCommand {
 
     private func note(_ recording: PastRequests.Recording) -> String? {
         guard recording.extent != .all else { return nil }
-        let extent = recording.extent == .none ? "Nothing is recorded for this sink" : "Not all requests are recorded"
+        let extent = recording.extent == .none ? "Nothing is recorded for this action" : "Not all requests are recorded"
         let topics = recording.topics.joined(separator: ", ").escaped
         return "\(extent): \(topics.isEmpty ? "no archive is running" : "no archive has all messages of \(topics)")."
     }
