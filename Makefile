@@ -16,7 +16,9 @@ LOGS := .build-logs
 DEBUG_INFO ?= none
 # The compiler allocates much. With huge pages and larger caches in glibc's malloc it takes a tenth less time.
 MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000:glibc.malloc.top_pad=67108864
-BUILD := env $(MALLOC) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+# SwiftPM runs a plugin again when the environment changes, but not when a file outside Sources is added or removed.
+EMBEDDED := EMBEDDED_FILES=$(firstword $(shell find Dashboard docs/guide docs/reference -type f | LC_ALL=C sort | cksum))
+BUILD := env $(MALLOC) $(EMBEDDED) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
 BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest

@@ -96,7 +96,7 @@ let package = Package(
         // CRC32C by the processor's instruction where it has one.
         .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
 
-        .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh"]),
+        .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh", "manual.pl"]),
 
         .target(name: "Assertions", dependencies: ["CAssertions"], swiftSettings: settings),
         .target(name: "DashboardAssets", swiftSettings: settings, plugins: ["EmbedDashboard"]),

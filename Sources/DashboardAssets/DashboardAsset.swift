@@ -1,6 +1,7 @@
-/// A file of the folder `Dashboard`, as it was at build time. The plugin `EmbedDashboard` generates `DashboardAsset.all`.
+/// A file of the folder `Dashboard`, or a page of the manual, as it was at build time. The plugin `EmbedDashboard`
+/// generates `DashboardAsset.all`.
 package struct DashboardAsset: Sendable {
-    /// Relative to that folder.
+    /// Relative to the dashboard's URL.
     package let path: String
     let contents: StaticString
 

@@ -2,8 +2,9 @@ import Cryptography
 import DashboardAssets
 import FoundationEssentials
 import Sinks
+import Synchronization
 
-/// Serves the files that were embedded from the folder `Dashboard`. They hold no data, so they need no credential.
+/// Serves the embedded files of the dashboard and the manual. They hold no data, so they need no credential.
 enum DashboardFiles {
     private struct File {
         let contentType: String
@@ -26,14 +27,17 @@ enum DashboardFiles {
     /// By the segments of their paths.
     private static let indices = Dictionary(
         uniqueKeysWithValues: DashboardAsset.all.enumerated().map { ($1.path.components(separatedBy: "/"), $0) })
-    /// Compressed at the first request for one of them.
-    private static let files = DashboardAsset.all.map(load)
+    /// By index. Each is compressed at its first request.
+    private static let files = Mutex<[Int: File]>([:])
 
     /// - Returns: nil if no file has the request's path.
     static func reply(to head: RequestHead) -> HTTPReply? {
-        guard let index = indices[head.path == [""] ? ["index.html"] : head.path] else { return nil }
+        let path = head.path.last == "" ? Array(head.path.dropLast()) + ["index.html"] : head.path
+        // Relative, so that it holds below a proxy's sub-path.
+        if path == ["manual"] { return HTTPReply(status: 308, headers: ["location": "manual/"]) }
+        guard let index = indices[path] else { return nil }
         guard head.method == "GET" || head.method == "HEAD" else { return .methodNotAllowed("GET, HEAD") }
-        let file = files[index]
+        let file = Self.file(at: index)
         var reply = HTTPReply(
             contentType: file.contentType,
             headers: [
@@ -50,6 +54,13 @@ enum DashboardFiles {
             reply.body = file.bytes
         }
         return reply
+    }
+
+    private static func file(at index: Int) -> File {
+        if let known = files.withLock({ $0[index] }) { return known }
+        let loaded = load(DashboardAsset.all[index])
+        files.withLock { $0[index] = loaded }
+        return loaded
     }
 
     private static func load(_ asset: DashboardAsset) -> File {
