@@ -86,6 +86,7 @@ interface Overview {
     quorum?: boolean;
     voters?: number;
     nodes?: Member[];
+    changes?: { node: string; intent: string; progress: string }[];
     advice?: string;
     missing_leader?: string;
     stopped_nodes: string[];

@@ -2,18 +2,20 @@ import { classify } from "../core/alarms.js";
 import { h } from "../core/dom.js";
 import { duration, timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
+import { href } from "../core/router.js";
 import { icon } from "./icon.js";
-import { displayName, payloadCheckLink, ruleLink, sinkLink } from "./links.js";
+import { displayName, payloadCheckLink, ruleLink, sinkLink, withDisplayNames } from "./links.js";
 import { nodeMessage } from "./states.js";
 
 /**
  * @param {string} kind
  * @param {string} subject
  */
-function subjectOf(kind, subject) {
+export function subjectOf(kind, subject) {
   const ofRows = ["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed", "redis_replication"];
   if (["action", "publishers_held", "destination_failing", ...ofRows].includes(kind)) return sinkLink(subject);
   if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
+  if (kind.startsWith("source_")) return h("a", { href: href("sources", subject) }, subject);
   if (kind === "payloads_invalid") return payloadCheckLink(subject);
   return h("span", { class: "muted" }, displayName(subject));
 }
@@ -35,7 +37,7 @@ export function alarmItem(raised, control) {
       "div",
       {},
       h("div", { class: "row" }, h("strong", {}, title), subjectOf(kind, subject)),
-      h("p", {}, nodeMessage(kind, message)),
+      h("p", {}, nodeMessage(kind, withDisplayNames(message))),
       h(
         "small",
         { class: "muted" },

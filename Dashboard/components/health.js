@@ -1,8 +1,9 @@
 // The node's health verdicts. The dashboard only shows them.
 
 import { h } from "../core/dom.js";
-import { t } from "../core/i18n.js";
+import { meaningOf, t } from "../core/i18n.js";
 import { select } from "./form.js";
+import { withDisplayNames } from "./links.js";
 import { badge, nodeMessage, notice } from "./states.js";
 
 /** @returns {Record<HealthState, [Tone, string]>} the worst first */
@@ -19,9 +20,23 @@ export function healthStates() {
 }
 
 /** @param {Health} health */
-export function healthBadge({ state, reason, message }) {
+export function needsAttention({ state }) {
+  return ["failing", "degraded", "paused", "unknown"].includes(state);
+}
+
+/**
+ * The cause alone, in the user's language.
+ * @param {Health} health
+ */
+export function healthCause({ reason, message }) {
+  return meaningOf(`health_${reason}`) ?? withDisplayNames(message);
+}
+
+/** @param {Health} health */
+export function healthBadge(health) {
+  const { state, reason } = health;
   const [tone, label] = healthStates()[state];
-  return h("span", { title: message, "data-health": state, "data-reason": reason }, badge(tone, label));
+  return h("span", { title: healthCause(health), "data-health": state, "data-reason": reason }, badge(tone, label));
 }
 
 /**
@@ -29,7 +44,7 @@ export function healthBadge({ state, reason, message }) {
  * @param {Health} health
  */
 export function healthText({ reason, message, next }) {
-  return nodeMessage(`health_${reason}`, next ? `${message}\nNext: ${next}` : message);
+  return nodeMessage(`health_${reason}`, withDisplayNames(message) + (next ? `\nNext: ${next}` : ""));
 }
 
 /**

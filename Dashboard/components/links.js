@@ -57,8 +57,16 @@ export function displayName(id) {
   return id.replace(/^(?:\w+:)?(.*)_(?:WH|AR)_D(?:~1)?$/, "$1").replace(/^\w+:(.*)~(\d+)$/, "$1 #$2");
 }
 
+/**
+ * Replaces the ids of inline actions and short forms in one of the node's messages. A quoted one is part of a command.
+ * @param {string} text
+ */
+export function withDisplayNames(text) {
+  return text.replace(/(?<![\w'/:-])(?:\w+:[\w-]+~\d+|(?:\w+:)?[\w-]+_(?:WH|AR)_D)(?![\w'~-])/g, displayName);
+}
+
 /** @param {string} id */
-function ruleURL(id) {
+export function ruleURL(id) {
   return /_(WH|AR)_D$/.test(id) ? href("actions", id, { tab: "settings" }) : href("rules", id);
 }
 
@@ -80,10 +88,11 @@ export function payloadCheckLink(id) {
 
 /**
  * A number of failures, which links to them.
- * @param {number} count
+ * @param {number | undefined} count
  * @param {string} url
  */
 export function failureCount(count, url) {
+  if (count == null) return NONE;
   return count ? h("a", { class: "failures", href: url }, number(count)) : h("span", { class: "muted" }, 0);
 }
 

@@ -10,13 +10,13 @@ import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
 import { enableSwitch } from "../components/changes.js";
 import { filterBar, searchInput, select } from "../components/form.js";
-import { healthFilter } from "../components/health.js";
+import { byHealth, healthRank } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { failureCount, originLabel, ruleLink, sinkLink } from "../components/links.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
 import { emptyState, loadingState } from "../components/states.js";
-import { pagedTable } from "../components/table.js";
+import { MAX_ITEMS, listTable } from "../components/table.js";
 import { deadLetterGroups } from "./action/dead-letters.js";
 
 /**
@@ -42,7 +42,9 @@ export async function render(page) {
   const newWebhook = () =>
     session.isAdministrator &&
     h("a", { class: "button primary", href: href("new-webhook") }, icon("add"), t("New webhook"));
+  /** @type {() => void} */
   const refresh = () => list.refresh();
+  const ifKnown = (/** @type {number} */ count) => (isBacklogKnown() ? count : null);
   /** @type {import("../components/table.js").Column<Sink>[]} */
   const columns = [
     [
@@ -51,24 +53,27 @@ export async function render(page) {
         h("strong", {}, sinkLink(sink.id, sink.name)),
         sink.url && h("small", { class: "clip muted below" }, sink.url),
       ],
+      "",
+      ["name", (sink) => `${sink.name} ${sink.id}`],
     ],
-    [t("Type"), (sink) => typeTitle(sink.type), "wide"],
-    [t("Health"), sinkState],
-    [t("Queued"), (sink) => backlogCount(sink.queued), "number"],
-    [t("Delivered"), (sink) => number(sink.success), "number wide"],
-    [t("Dead letters"), deadLetters, "number wide"],
-    [t("Origin"), (sink) => originLabel(sink.origin), "wide"],
+    [t("Type"), (sink) => typeTitle(sink.type), "wide", ["type", (sink) => typeTitle(sink.type)]],
+    [t("Health"), sinkState, "", ["health", healthRank]],
+    [t("Queued"), (sink) => backlogCount(sink.queued), "number", ["queued", (sink) => ifKnown(sink.queued)]],
+    [t("Delivered"), (sink) => number(sink.success), "number wide", ["delivered", (sink) => sink.success]],
+    [t("Dead letters"), deadLetters, "number wide", ["dead-letters", (sink) => ifKnown(sink.dead_letters)]],
+    [t("Origin"), (sink) => originLabel(sink.origin), "wide optional"],
     [t("Enabled"), (sink) => enabled(sink, refresh), "wide"],
   ];
-  const list = pagedTable(page, {
+  const list = listTable(page, {
     label: t("Actions"),
     columns,
-    load: (query, signal) => {
-      const [type, search, health] = ["type", "search", "health"].map((name) => page.query.get(name));
-      return get("sinks", { ...query, type, search, health }, signal);
+    states: byHealth(),
+    load: (signal) => {
+      const [type, search] = ["type", "search"].map((name) => page.query.get(name));
+      return get("sinks", { type, search, limit: MAX_ITEMS }, signal);
     },
     empty: () =>
-      page.query.has("search") || page.query.has("health")
+      page.query.has("search")
         ? emptyState("search", t("Nothing matches"), t("Search for a part of a name, a URL or a rule."))
         : emptyState(
             "webhooks",
@@ -92,7 +97,7 @@ export async function render(page) {
     card(
       "",
       null,
-      filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule")), types, healthFilter()),
+      filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule")), types),
       list.element,
     ),
     deadLetterGroups(page.signal),

@@ -11,8 +11,7 @@ import { enableSwitch } from "../components/changes.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { originLabel, ruleLink, topicList } from "../components/links.js";
-import { liveRegion } from "../components/states.js";
-import { table } from "../components/table.js";
+import { listTable } from "../components/table.js";
 
 /** @param {Definition} definition */
 function retention({ retention: limits }) {
@@ -20,12 +19,12 @@ function retention({ retention: limits }) {
 }
 
 /**
- * @param {StoredObject[]} archives
  * @param {() => void} refresh
+ * @returns {import("../components/table.js").Column<StoredObject>[]}
  */
-function archiveTable(archives, refresh) {
-  return table(t("Archives"), archives, [
-    [t("Name"), ({ id }) => h("strong", {}, ruleLink(id))],
+function columns(refresh) {
+  return [
+    [t("Name"), ({ id }) => h("strong", {}, ruleLink(id)), "", ["name", ({ name }) => name]],
     [t("Topics"), ({ definition }) => topicList([definition.trigger ?? definition.topics ?? "#"].flat())],
     [
       t("Deliveries"),
@@ -33,25 +32,28 @@ function archiveTable(archives, refresh) {
       "wide",
     ],
     [t("Retention"), ({ definition }) => retention(definition), "wide"],
-    [t("Origin"), ({ origin }) => originLabel(origin), "wide"],
+    [t("Origin"), ({ origin }) => originLabel(origin), "wide", ["origin", ({ origin }) => origin ?? "API"]],
     [
       t("Enabled"),
       ({ kind, type, name, origin, definition }) =>
         enableSwitch({ kind, type, name }, { isEnabled: definition.enable !== false, origin }, refresh),
     ],
-  ]);
+  ];
 }
 
 /** @param {Page} page */
-export function render({ root, signal }) {
-  const list = liveRegion(
-    signal,
-    (run) => listObjects(["archive"], run),
-    (archives) => (archives.length ? archiveTable(archives, refresh) : createArchivePrompt()),
-  );
+export function render(page) {
+  /** @type {() => void} */
   const refresh = () => list.refresh();
+  const list = listTable(page, {
+    label: t("Archives"),
+    columns: columns(refresh),
+    load: (signal) => listObjects(["archive"], signal),
+    empty: createArchivePrompt,
+  });
   const create =
     session.isAdministrator &&
     h("a", { class: "button primary", href: href("new-archive") }, icon("add"), t("New archive"));
-  replace(root, pageHeader(t("Messages"), { actions: create }), archiveTabs("archives"), card("", null, list.element));
+  const header = pageHeader(t("Messages"), { actions: create });
+  replace(page.root, header, archiveTabs("archives"), card("", null, list.element));
 }

@@ -6,32 +6,49 @@ import { NONE, number, protocol, time } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { filterBar, searchInput, select } from "../components/form.js";
-import { healthBadge, healthFilter } from "../components/health.js";
+import { healthBadge, healthFilter, healthRank } from "../components/health.js";
 import { card, pageHeader } from "../components/layout.js";
 import { clientLink } from "../components/links.js";
-import { badge, emptyState, liveRegion, missingNodes } from "../components/states.js";
-import { pager, paging, table } from "../components/table.js";
+import { badge, emptyState } from "../components/states.js";
+import { pagedTable } from "../components/table.js";
 
 const FILTERS = ["like_clientid", "like_username", "ip_address", "conn_state", "health", "minutes"];
 
-/** @param {MQTTClient[]} clients */
-export function clientTable(clients) {
-  return table(t("Clients"), clients, [
-    [t("Client id"), (client) => h("strong", {}, clientLink(client.clientid))],
-    [t("State"), (client) => (client.connected ? badge("good", t("Connected")) : badge("neutral", t("Offline")))],
-    [t("Health"), (client) => healthBadge(client.health)],
-    [t("User"), (client) => h("span", { class: "clip" }, client.username ?? NONE), "wide"],
-    [t("Address"), (client) => client.ip_address || NONE, "wide"],
-    [t("Node"), (client) => client.node, "wide"],
-    [t("Protocol"), (client) => protocol(client.proto_ver), "wide"],
-    [t("Subscriptions"), (client) => number(client.subscriptions_cnt), "number wide"],
-    [t("Queue"), (client) => number(client.mqueue_len), "number"],
+/** @returns {import("../components/table.js").Column<MQTTClient>[]} */
+export function clientColumns() {
+  const since = (/** @type {MQTTClient} */ client) => (client.connected ? Date.parse(client.connected_at) : null);
+  return [
+    [t("Client id"), (client) => h("strong", {}, clientLink(client.clientid)), "", ["id", (client) => client.clientid]],
+    [
+      t("State"),
+      (client) => (client.connected ? badge("good", t("Connected")) : badge("neutral", t("Offline"))),
+      "",
+      ["state", (client) => Number(client.connected)],
+    ],
+    [t("Health"), (client) => healthBadge(client.health), "", ["health", healthRank]],
+    [
+      t("User"),
+      (client) => h("span", { class: "clip" }, client.username ?? NONE),
+      "wide",
+      ["user", (client) => client.username],
+    ],
+    [t("Address"), (client) => client.ip_address || NONE, "wide", ["address", (client) => client.ip_address]],
+    [t("Node"), (client) => client.node, "wide", ["node", (client) => client.node]],
+    [t("Protocol"), (client) => protocol(client.proto_ver), "wide optional"],
+    [
+      t("Subscriptions"),
+      (client) => number(client.subscriptions_cnt),
+      "number wide",
+      ["subscriptions", (client) => client.subscriptions_cnt],
+    ],
+    [t("Queue"), (client) => number(client.mqueue_len), "number", ["queue", (client) => client.mqueue_len]],
     [
       t("Connected since"),
       (client) => (client.connected ? time(Date.parse(client.connected_at)).slice(0, -4) : NONE),
       "number wide",
+      ["since", since],
     ],
-  ]);
+  ];
 }
 
 /** @param {URLSearchParams} query */
@@ -55,22 +72,16 @@ function noClients(query) {
 
 /** @param {Page} page */
 export function render(page) {
-  const load = (/** @type {AbortSignal} */ signal) => {
-    const { minutes, ...filters } = Object.fromEntries(FILTERS.map((name) => [name, page.query.get(name)]));
-    const since = Number(minutes) > 0 ? new Date(Date.now() - Number(minutes) * 60000).toISOString() : null;
-    return get("clients", { ...paging(page), ...filters, gte_connected_at: since }, signal);
-  };
-  const list = liveRegion(
-    page.signal,
-    load,
-    (/** @type {Listing<MQTTClient>} */ clients) => [
-      missingNodes(clients.meta.missing_nodes),
-      clients.data.length ? clientTable(clients.data) : noClients(page.query),
-      pager(page, clients, refresh),
-    ],
-    5000,
-  );
-  const refresh = () => list.refresh();
+  const list = pagedTable(page, {
+    label: t("Clients"),
+    columns: clientColumns(),
+    load: (query, signal) => {
+      const { minutes, ...filters } = Object.fromEntries(FILTERS.map((name) => [name, page.query.get(name)]));
+      const since = Number(minutes) > 0 ? new Date(Date.now() - Number(minutes) * 60000).toISOString() : null;
+      return get("clients", { ...query, ...filters, gte_connected_at: since }, signal);
+    },
+    empty: () => noClients(page.query),
+  });
   const states = { "": t("Any state"), connected: t("Connected"), disconnected: t("Offline") };
   const periods = [
     ["", t("Any time")],
@@ -86,7 +97,7 @@ export function render(page) {
       null,
       filterBar(
         page,
-        refresh,
+        list.refresh,
         searchInput("like_clientid", t("Client id")),
         searchInput("like_username", t("User name")),
         searchInput("ip_address", t("IP address")),

@@ -3,7 +3,7 @@
 import { get, orNull, post, session } from "../core/api.js";
 import { h, replace } from "../core/dom.js";
 import { timestamp } from "../core/format.js";
-import { t } from "../core/i18n.js";
+import { meaningOf, t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { outcome, reason } from "../core/vocabulary.js";
 import { absences } from "../components/archive.js";
@@ -70,7 +70,7 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
   if (stage === "rule") {
     const cause = code === "failed" || code === "held back" ? text.split(/[,;]/)[0] : "";
     const version = generation === undefined ? "" : t("Generation {n}", { n: generation });
-    return [cause, version, changed && t("SQL changed since")].filter(Boolean).join(" · ");
+    return [meaningOf(cause.split(":")[0]), cause, version, changed && t("SQL changed since")].filter(Boolean).join(" · ");
   }
   if (text === "the client is offline") return t("the client is offline");
   const [, attempt, result] = (stage === "sink" && /^attempt (\d+), (.*)/s.exec(text)) || [];

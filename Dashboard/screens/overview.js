@@ -16,7 +16,7 @@ import { backlogCount } from "../components/sinks.js";
 import { errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
 import { factTable } from "./overview/facts.js";
 import { members, verdict } from "./overview/health.js";
-import { nodeTable, showJoinCommand } from "./overview/nodes.js";
+import { memberChanges, nodeTable, showJoinCommand } from "./overview/nodes.js";
 import { topology } from "./overview/topology.js";
 import { healthCard } from "./overview/verdicts.js";
 
@@ -67,7 +67,7 @@ function figures({ connections, rates, queued, oldest_age_ms: age, dead_letters:
 /** @param {Alarm[]} alarms */
 function alarmCard(alarms) {
   const groups = alarmGroups(alarms);
-  const label = groups.length > MAX_ALARMS ? t("All {n} alarms", { n: groups.length }) : t("History");
+  const label = groups.length > MAX_ALARMS ? t("All {n} alarms", { n: groups.length }) : t("Ended alarms");
   return (
     groups.length > 0 &&
     card(
@@ -83,7 +83,8 @@ function alarmCard(alarms) {
 }
 
 /** @param {Page} page */
-export function render({ root, signal }) {
+export function render(page) {
+  const { root, signal } = page;
   const [summary, drawing, details] = [
     h("div", { class: "stack" }, loadingState()),
     h("div"),
@@ -114,6 +115,7 @@ export function render({ root, signal }) {
       verdict(overview, health),
       h("div", { class: "figures" }, figures(overview, samples)),
       missingNodes(unexplained),
+      !error && memberChanges(overview),
       alarmCard(overview.alarms),
       !error && (health ? healthCard(health) : !!healthError && notice("warning", messageOf(healthError))),
     );
@@ -121,7 +123,7 @@ export function render({ root, signal }) {
     const add = session.isAdministrator && button(t("Add a node"), () => showJoinCommand(overview));
     patch(
       details,
-      card(t("Nodes"), add, nodeTable(overview)),
+      card(t("Nodes"), add, nodeTable(overview, page)),
       nodes.length > 1 && card(t("Links, disks and clocks"), null, factTable(nodes)),
     );
     // The nodes' last known states would look like their present ones.

@@ -8,7 +8,7 @@ import { card, padded, pageHeader } from "../components/layout.js";
 import { originLabel, ruleLink, topicList } from "../components/links.js";
 import { emptyState, loadingState, missingNodes } from "../components/states.js";
 import { table } from "../components/table.js";
-import { clientTable } from "./clients.js";
+import { clientColumns } from "./clients.js";
 
 const LIMIT = 10;
 
@@ -45,7 +45,11 @@ export async function render({ root, query, signal }) {
     pageHeader(t("Results for “{text}”", { text })),
     missingNodes(clients.meta.missing_nodes),
     clients.data.length > 0 &&
-      card(t("Clients"), more(clients, href("clients", "", { like_clientid: text })), clientTable(clients.data)),
+      card(
+        t("Clients"),
+        more(clients, href("clients", "", { like_clientid: text })),
+        table(t("Clients"), clients.data, clientColumns()),
+      ),
     rules.data.length > 0 &&
       card(
         t("Rules"),

@@ -12,6 +12,7 @@ from support.mqtt import Client
 from support.terminal import on_terminal
 from support.waiting import wait_for
 from tab import LANGUAGES
+from translations import FOLDER
 
 RULES = """version: 1
 rules:
@@ -58,6 +59,12 @@ def codes(verdicts: dict[str, dict]) -> dict[str, tuple]:
     return {name: (health["state"], health["reason"]) for name, health in verdicts.items()}
 
 
+def cause(tab, health: dict) -> str:
+    if tab.language == "en":
+        return health["message"].replace("http:refused~1", "refused #1")
+    return re.search(rf'health_{health["reason"]}: "(.*)"', (FOLDER / "locales/zh-codes.js").read_text())[1]
+
+
 def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
     receiver.fault = lambda *_: 400
     port = free_port()
@@ -97,11 +104,11 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
                     badges = tab.rows.locator("[data-health]")
                     expect(badges).to_have_text([tab.t(state.capitalize()) for state in states])
                     shown = badges.evaluate_all("all => all.map((badge) => [badge.dataset.reason, badge.title])")
-                    assert shown == [[health["reason"], health["message"]] for health in verdicts.values()]
+                    assert shown == [[health["reason"], cause(tab, health)] for health in verdicts.values()]
 
             tab = tabs[0]
             tab.go("rules")
-            tab.field("Health").select_option("failing")
+            tab.main.get_by_role("button", name="Failing 2").click()
             expect(tab.rows.locator(".failures")).to_have_text(["30", "5"])
             expect(tab.rows).to_have_count(2)
             tab.go("actions", health="failing")

@@ -33,6 +33,14 @@ def test_every_reason_of_a_health_verdict_is_in_the_manual_and_has_a_chinese_mea
     assert {reason for cell in cells for reason in re.findall(r"`(\w+)`", cell)} == reasons
 
 
+def test_every_mqtt_error_code_and_drop_reason_is_put_into_words():
+    codes = re.findall(r'0x[89A]\w: "(\w+)"', (ROOT / "Sources/MQTTCodec/Values/ReasonCode.swift").read_text())
+    drops = re.findall(r': "(\w+)"$', (ROOT / "Sources/Broker/Messages/DropReason.swift").read_text(), re.MULTILINE)
+    assert "server_busy" in codes and "queue_full" in drops
+    known = re.findall(r"^      (\w+): t\(", (FOLDER / "core/vocabulary.js").read_text(), re.MULTILINE)
+    assert {*codes, *drops} - set(known) == set()
+
+
 def test_every_alarm_has_a_title_and_every_alarm_and_sql_code_a_chinese_meaning():
     table = (ROOT / "docs/guide/alarms.md").read_text().split("\n## ")[0]
     rows = re.findall(r"^\| (`.*?) \|", table, re.MULTILINE)

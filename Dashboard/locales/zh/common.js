@@ -484,4 +484,38 @@ export default {
   "Only the first {n} are listed, counted and sorted.": "仅列出、统计和排序了前 {n} 条。",
   "This list is not sorted, because it has more than {n} entries. Narrow it with a filter.":
     "列表超过 {n} 条，因此没有排序。请用筛选条件缩小范围。",
+
+  // The shell, the overview and the alarms
+  Manual: "手册",
+  "On {nodes}": "位于 {nodes}",
+  "{n} more alarm|{n} more alarms": "另有 {n} 条告警",
+  "{node} is leaving": "{node} 正在离开集群",
+  "{node} is joining": "{node} 正在加入集群",
+  "Show in the flow": "在数据流中查看",
+  Critical: "严重",
+  Warning: "警告",
+  "Default order": "默认顺序",
+  "Worst first": "最严重的在前",
+  "Newest first": "最新的在前",
+  "Longest first": "持续最久的在前",
+  Sort: "排序",
+  "Search by alarm or node": "按告警或节点搜索",
+
+  // The flow view
+  Flow: "数据流",
+  Source: "数据源",
+  "{n} events": "{n} 种事件",
+  Selection: "所选项",
+  "Its topic comes from the row, so it may reach other rules.": "主题取自记录，因此可能触发其他规则。",
+  "Feeds {rules}": "流向 {rules}",
+  "Fed by {rules}": "来自 {rules}",
+  "Topics, events and sources": "主题、事件和数据源",
+  "Only problems": "仅看异常",
+  "Only its paths": "仅看其路径",
+  "Only the first {n} rules and actions are loaded.": "仅加载了前 {n} 条规则和动作。",
+  "Rules that are not drawn: {n}. Use a filter to see them.": "另有 {n} 条规则未绘出。请使用筛选来查看。",
+  "Filter by name or topic": "按名称或主题筛选",
+  "Select a box to see its paths. Arrow keys move.": "选择方框可查看其路径，方向键可移动。",
+  "No problems": "没有异常",
+  "No rule, action or source needs attention.": "没有需要处理的规则、动作或数据源。",
 };

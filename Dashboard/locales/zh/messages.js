@@ -161,4 +161,21 @@ export default {
   "{n} message will be replayed.|{n} messages will be replayed.": "将重放 {n} 条消息。",
   "{template} is the original topic.": "{template} 表示原主题。",
   "{start} to {end}": "{start} 至 {end}",
+
+  // MQTT's reason codes
+  "an unspecified error": "未指明的错误",
+  "an error of the implementation": "实现相关的错误",
+  "unsupported MQTT version": "不支持的 MQTT 版本",
+  "the node was not ready for clients": "节点暂时无法接受客户端",
+  "the node was busy": "节点繁忙",
+  "unsupported authentication method": "不支持的认证方法",
+  "the packet id was in use": "报文 ID 已被占用",
+  "unknown packet id": "未知的报文 ID",
+  "the message rate was too high": "消息速率过高",
+  "an administrative action": "管理操作",
+  "shared subscriptions are disabled": "共享订阅已停用",
+  "the connection rate was too high": "连接速率过高",
+  "the connection reached its time limit": "连接已达到时长上限",
+  "subscription identifiers are not supported": "不支持订阅标识符",
+  "wildcard subscriptions are disabled": "通配符订阅已停用",
 };

@@ -4,7 +4,9 @@ import { alarmGroups } from "../../core/alarms.js";
 import { h, joined } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { status } from "../../core/status.js";
+import { subjectOf } from "../../components/alarms.js";
 import { icon } from "../../components/icon.js";
+import { problemSubject, rootProblems } from "./verdicts.js";
 
 /** @typedef {Member & { status?: NodeStatus, isDown: boolean }} ClusterNode */
 
@@ -68,7 +70,7 @@ function resilience(counts, spare) {
 
 /**
  * @param {Overview} overview
- * @returns {{ tone: Tone, title: string, text: string, next?: Child }}
+ * @returns {{ tone: Tone, title: string, text: Child, next?: Child }}
  */
 function assess(overview) {
   const { cluster } = overview;
@@ -172,13 +174,23 @@ function headline(overview, health) {
     };
   }
   const nodes = assess(overview);
-  const [worst] = alarmGroups(overview.alarms);
+  const [worst, ...others] = alarmGroups(overview.alarms);
   if (nodes.tone !== "good") return nodes;
-  const text = `${nodes.title}${t(": ")}${nodes.text}`;
-  if (worst) return { tone: worst.tone, title: worst.title, text };
+  if (worst) {
+    const parts = [
+      worst.subject && subjectOf(worst.kind, worst.subject),
+      t("On {nodes}", { nodes: worst.raised.map(({ node }) => node).join(", ") }),
+      others.length > 0 && t("{n} more alarm|{n} more alarms", { n: others.length }),
+      members(overview).length > 1 && nodes.title,
+    ];
+    return { tone: worst.tone, title: worst.title, text: joined(parts, " · ") };
+  }
   const kinds = health ? [health.rules, health.actions, health.listeners, health.subscribers] : [];
   const isFailing = kinds.some(({ failing }) => failing > 0);
-  return isFailing ? { tone: "warning", title: t("Something is failing; see Health below"), text } : nodes;
+  if (!health || !isFailing) return nodes;
+  const failing = rootProblems(health).filter((problem) => problem.health.state === "failing");
+  const text = joined([...failing.slice(0, 3).map(problemSubject), nodes.title], " · ");
+  return { tone: "warning", title: t("Something is failing; see Health below"), text };
 }
 
 /**

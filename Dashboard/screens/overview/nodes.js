@@ -14,6 +14,8 @@ import { table } from "../../components/table.js";
 import { members, tolerance, votes } from "./health.js";
 
 /** @typedef {import("./health.js").ClusterNode} ClusterNode */
+/** @typedef {import("../../components/table.js").Column<ClusterNode>} Column */
+/** @typedef {"uptime_ms" | "connections" | "cpu_percent" | "memory" | "disk_free"} Figure */
 
 /** @param {number | null | undefined} n of a log */
 export function entries(n) {
@@ -113,8 +115,11 @@ export function showJoinCommand(overview) {
   ]);
 }
 
-/** @param {Overview} overview */
-export function nodeTable(overview) {
+/**
+ * @param {Overview} overview
+ * @param {Page} page
+ */
+export function nodeTable(overview, page) {
   const nodes = members(overview);
   const actions = (/** @type {ClusterNode} */ node) =>
     session.isAdministrator &&
@@ -127,27 +132,44 @@ export function nodeTable(overview) {
         !node.self &&
         button(t("Remove"), () => remove(node, nodes), { class: "plain" }),
     ];
-  return table(t("Nodes"), nodes, [
-    [t("Node"), (node) => h("strong", {}, node.node)],
+  /** @type {(title: string, name: Figure, format: (value?: number | null) => string) => Column} */
+  const figure = (title, name, format) => [
+    title,
+    (node) => format(node.status?.[name]),
+    "number wide",
+    [name, (node) => node.status?.[name]],
+  ];
+  const role = (/** @type {ClusterNode} */ node) => [
+    node.role === "core" ? t("Core") : t("Replicant"),
+    node.leader && node.alive && h("span", { class: "muted" }, ` · ${t("Leader")}`),
+  ];
+  /** @type {Column[]} */
+  const columns = [
+    [t("Node"), (node) => h("strong", {}, node.node), "", ["node", (node) => node.node]],
     [t("State"), state],
-    [
-      t("Role"),
-      (node) => [
-        node.role === "core" ? t("Core") : t("Replicant"),
-        node.leader && node.alive && h("span", { class: "muted" }, ` · ${t("Leader")}`),
-      ],
-      "wide",
-    ],
-    [t("Version"), (node) => node.version, "wide"],
-    [t("Uptime"), (node) => duration(node.status?.uptime_ms), "number wide"],
-    [t("Connections"), (node) => number(node.status?.connections), "number wide"],
-    [
-      "CPU",
-      (node) => (node.status?.cpu_percent == null ? NONE : `${Math.round(node.status.cpu_percent)} %`),
-      "number wide",
-    ],
-    [t("Memory"), (node) => bytes(node.status?.memory), "number wide"],
-    [t("Free disk"), (node) => bytes(node.status?.disk_free), "number wide"],
+    [t("Role"), role, "wide", ["role", (node) => node.role]],
+    [t("Version"), (node) => node.version, "wide", ["version", (node) => node.version]],
+    figure(t("Uptime"), "uptime_ms", duration),
+    figure(t("Connections"), "connections", number),
+    figure("CPU", "cpu_percent", (percent) => (percent == null ? NONE : `${Math.round(percent)} %`)),
+    figure(t("Memory"), "memory", bytes),
+    figure(t("Free disk"), "disk_free", bytes),
     [t("Operations"), actions, "actions"],
-  ]);
+  ];
+  return table(t("Nodes"), nodes, columns, nodes.length > 1 ? page : undefined);
+}
+
+/**
+ * The joins and leaves that are under way, and what each waits for.
+ * @param {Overview} overview
+ */
+export function memberChanges({ cluster }) {
+  return cluster.changes?.map(({ node, intent, progress }) =>
+    notice(
+      "neutral",
+      h("strong", {}, intent === "leaving" ? t("{node} is leaving", { node }) : t("{node} is joining", { node })),
+      t(": "),
+      h("span", { lang: "en" }, progress),
+    ),
+  );
 }

@@ -24,25 +24,36 @@ function stateLinks(counts, list) {
 }
 
 /** @param {HealthSummary["problems"][number]} problem */
-function problemItem({ kind, id, health }) {
-  const [tone] = healthStates()[health.state];
-  const subject =
-    kind === "listener" ? h("a", { href: href("system") }, id) : kind === "rule" ? ruleLink(id) : sinkLink(id);
+export function problemSubject({ kind, id }) {
+  return kind === "listener" ? h("a", { href: href("system") }, id) : kind === "rule" ? ruleLink(id) : sinkLink(id);
+}
+
+/**
+ * Without the rules whose verdict only repeats that of an action.
+ * @param {HealthSummary} summary
+ */
+export function rootProblems({ problems }) {
+  return problems.filter(({ health }) => !/^action_(failing|degraded|paused|unknown)$/.test(health.reason));
+}
+
+/** @param {HealthSummary["problems"][number]} problem */
+function problemItem(problem) {
+  const [tone] = healthStates()[problem.health.state];
   return h(
     "li",
     { class: tone },
     icon(tone),
-    h("div", {}, h("strong", {}, subject), h("p", { class: "lines" }, healthText(health))),
+    h("div", {}, h("strong", {}, problemSubject(problem)), h("p", { class: "lines" }, healthText(problem.health))),
   );
 }
 
 /** @param {HealthSummary} summary */
-export function healthCard({ rules, actions, listeners, subscribers, problems, missing_nodes: missing }) {
-  // A rule whose verdict is that of its action would repeat it.
-  const causes = problems.filter(({ health }) => !/^action_(failing|degraded|paused|unknown)$/.test(health.reason));
+export function healthCard(summary) {
+  const { rules, actions, listeners, subscribers, missing_nodes: missing } = summary;
+  const causes = rootProblems(summary);
   return card(
     t("Health"),
-    null,
+    causes.length > 0 && h("a", { href: href("flow", "", { problems: 1 }) }, t("Show in the flow")),
     padded(
       properties([
         [t("Rules"), stateLinks(rules, (health) => href("rules", "", { health }))],

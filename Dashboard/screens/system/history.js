@@ -1,16 +1,18 @@
 // Active and ended alarms, and the audit log.
 
-import { alarmGroups } from "../../core/alarms.js";
+import { alarmGroups, classify } from "../../core/alarms.js";
 import { get, post, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
+import { sortOrder, sorted } from "../../core/sorting.js";
 import { status } from "../../core/status.js";
 import { alarmItem } from "../../components/alarms.js";
 import { confirm } from "../../components/dialog.js";
-import { button, filterBar, searchInput } from "../../components/form.js";
+import { button, filterBar, searchInput, select } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { timeLabel } from "../../components/links.js";
+import { inChosenState, stateFilter } from "../../components/state-filter.js";
 import { badge, emptyState, liveRegion, missingNodes } from "../../components/states.js";
 import { PAGE_SIZE, pagedTable } from "../../components/table.js";
 
@@ -55,48 +57,88 @@ function episodes(alarms) {
     });
 }
 
+/**
+ * The alarms that the URL's `search` finds, in its order.
+ * @param {Page} page
+ * @param {Alarm[][]} alarms each on the nodes that have raised it
+ */
+function chosenAlarms(page, alarms) {
+  const text = page.query.get("search")?.toLowerCase();
+  const found = alarms.filter(
+    (raised) =>
+      !text ||
+      raised.some(({ name, node, message }) =>
+        [classify(name).title, name, node, message].join(" ").toLowerCase().includes(text),
+      ),
+  );
+  /** @type {Map<string, (raised: Alarm[]) => number>} */
+  const values = new Map([
+    ["severity", ([{ name }]) => classify(name).rank],
+    ["start", ([alarm]) => Date.parse(alarm.activate_at)],
+    ["duration", ([alarm]) => alarm.duration],
+  ]);
+  const { name, isDescending } = sortOrder(page);
+  return sorted(found, values.get(name) ?? (() => 0), isDescending);
+}
+
 /** @param {Page} page */
-export function alarmLists({ signal }) {
+export function alarmLists(page) {
   const refresh = () => {
     region.refresh();
     status.refresh();
   };
+  /** @type {() => void} */
+  const redraw = () => region.redraw();
   /** @returns {Promise<Listing<Alarm>[]>} */
   const load = (/** @type {AbortSignal} */ run) =>
     Promise.all([true, false].map((activated) => get("alarms", { activated, limit: MAX_LOADED }, run)));
-  /** @type {(title: string, items: Child[]) => Child} */
-  const list = (title, items) =>
-    card(
+  /** @type {import("../../components/state-filter.js").States<Alarm[]>} */
+  const severities = {
+    name: "severity",
+    labels: { bad: ["bad", t("Critical")], warning: ["warning", t("Warning")] },
+    of: ([{ name }]) => classify(name).tone,
+  };
+  const deactivate = (/** @type {Alarm} */ { name, activated }) =>
+    activated &&
+    session.isAdministrator &&
+    button(t("Deactivate"), () => confirmDeactivate({ ...classify(name), name }, refresh));
+  /** @type {(title: string, alarms: Alarm[][]) => Child} */
+  const list = (title, alarms) => {
+    const shown = inChosenState(page, alarms, severities);
+    const items = shown.slice(0, MAX_ALARMS).map((raised) => alarmItem(raised, deactivate(raised[0])));
+    const none = page.query.has("search") || alarms.length ? t("Nothing matches") : t("None");
+    return card(
       title,
       null,
-      items.length
-        ? h("ul", { class: "alarms" }, items.slice(0, MAX_ALARMS))
-        : h("p", { class: "padded muted" }, t("None")),
-      items.length > MAX_ALARMS &&
-        h("p", { class: "card-footer" }, t("and {n} more", { n: items.length - MAX_ALARMS })),
+      items.length ? h("ul", { class: "alarms" }, items) : h("p", { class: "padded muted" }, none),
+      shown.length > MAX_ALARMS &&
+        h("p", { class: "card-footer" }, t("and {n} more", { n: shown.length - MAX_ALARMS })),
     );
+  };
   const region = liveRegion(
-    signal,
+    page.signal,
     load,
-    ([active, ended]) => [
-      missingNodes(active.meta.missing_nodes),
-      list(
-        t("Active alarms"),
-        alarmGroups(active.data).map((group) =>
-          alarmItem(
-            group.raised,
-            session.isAdministrator && button(t("Deactivate"), () => confirmDeactivate(group, refresh)),
-          ),
-        ),
-      ),
-      list(
-        t("Ended alarms"),
-        episodes(ended.data).map((raised) => alarmItem(raised)),
-      ),
-    ],
+    ([active, ended]) => {
+      const lists = [alarmGroups(active.data).map(({ raised }) => raised), episodes(ended.data)];
+      const [present, past] = lists.map((alarms) => chosenAlarms(page, alarms));
+      return [
+        h("div", {}, missingNodes(active.meta.missing_nodes)),
+        stateFilter(page, [...present, ...past], severities, redraw),
+        list(t("Active alarms"), present),
+        list(t("Ended alarms"), past),
+      ];
+    },
     5000,
   );
-  return region.element;
+  const orders = {
+    "": t("Default order"),
+    severity: t("Worst first"),
+    "-start": t("Newest first"),
+    "-duration": t("Longest first"),
+  };
+  const order = select(orders, "", { name: "sort", "aria-label": t("Sort") });
+  const filters = filterBar(page, redraw, searchInput("search", t("Search by alarm or node")), order);
+  return h("div", { class: "stack tight alarm-lists" }, filters, region.element);
 }
 
 /**
