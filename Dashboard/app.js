@@ -3,6 +3,7 @@
 import { session } from "./core/api.js";
 import { h } from "./core/dom.js";
 import { loadLanguage, t } from "./core/i18n.js";
+import { loadManualIndex } from "./core/manual.js";
 import { applyTheme } from "./core/preferences.js";
 import { currentRoute } from "./core/router.js";
 import { errorState } from "./components/states.js";
@@ -14,6 +15,7 @@ import { createShell } from "./components/shell.js";
  */
 const SCREENS = new Map([
   ["", ["", "overview"]],
+  ["flow", ["flow", "flow"]],
   ["topics", ["topics", "topics"]],
   ["clients", ["clients", "clients", "client"]],
   ["rules", ["rules", "rules", "rule"]],
@@ -70,7 +72,7 @@ function closeShell() {
 /** Renders everything again, after a sign-in or a changed preference. */
 async function restart() {
   applyTheme();
-  await loadLanguage();
+  await Promise.all([loadLanguage(), loadManualIndex()]);
   closeShell();
   await show();
 }

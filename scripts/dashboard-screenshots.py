@@ -28,6 +28,7 @@ from support.mqtt import Client  # noqa: E402
 DEVICES = 120
 SCREENS = [
     "",
+    "flow",
     "topics?filter=plant/%2B/temperature",
     *(f"topics?tab={tab}" for tab in ("retained", "subscriptions")),
     *("clients", "clients/terminal-7", "rules", "rules/humidity", "actions", "new-webhook", "new-action?type=pgsql"),

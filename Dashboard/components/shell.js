@@ -4,8 +4,9 @@ import { alarmGroups } from "../core/alarms.js";
 import { h, patch, replace } from "../core/dom.js";
 import { duration } from "../core/format.js";
 import { language, t } from "../core/i18n.js";
+import { manualURL } from "../core/manual.js";
 import { preference, setPreference } from "../core/preferences.js";
-import { href } from "../core/router.js";
+import { currentRoute, href } from "../core/router.js";
 import { onStatus, status, watchStatus } from "../core/status.js";
 import { button, searchInput } from "./form.js";
 import { icon } from "./icon.js";
@@ -78,6 +79,7 @@ export function createShell(restart) {
   /** @type {[string, import("./icon.js").IconName, string][]} */
   const sections = [
     ["", "overview", t("Overview")],
+    ["flow", "flow", t("Flow")],
     ["topics", "topics", t("Topics")],
     ["clients", "clients", t("Clients")],
     ["rules", "rules", t("Rules")],
@@ -90,6 +92,8 @@ export function createShell(restart) {
   const alarms = links[0].appendChild(h("span", { class: "count" }));
   const [banner, content, node] = [h("div", { class: "banner" }), h("div"), h("div", { class: "node" })];
   const main = h("main", { tabindex: -1 }, banner, content);
+  // In a tab of its own, because leaving the page would discard unsaved changes.
+  const manual = h("a", { class: "manual", target: "_blank" }, icon("manual"), h("span", {}, t("Manual")));
   let current = "";
   replace(
     document.body,
@@ -102,6 +106,7 @@ export function createShell(restart) {
         {},
         searchBox(life.signal),
         preference("utc") && h("span", { class: "badge neutral" }, "UTC"),
+        manual,
         languageSwitch(restart),
         button(icon("settings"), () => openPreferences(restart), { class: "plain", "aria-label": t("Preferences") }),
       ),
@@ -122,6 +127,7 @@ export function createShell(restart) {
      */
     show(section, page) {
       current = section;
+      manual.href = manualURL(currentRoute());
       links.forEach((link, index) =>
         link.setAttribute("aria-current", sections[index][0] === section ? "page" : "false"),
       );

@@ -49,6 +49,8 @@ def tour(tab, message_id):
     """Shows every screen and its main dialogs in turn, and yields their names."""
     stops = [
         (("",), {}, ["Add a node", "Drain", "Preferences"]),
+        (("flow",), {}, []),
+        (("flow",), {"box": "rule:described", "alone": "1"}, []),
         (("topics",), {"tab": "retained"}, ["Payload"]),
         (("topics",), {"tab": "subscriptions"}, []),
         (("topics",), {"tab": "payloads"}, []),
@@ -86,6 +88,8 @@ def tour(tab, message_id):
     yield "the topic explorer"
     tab.go("search", q="markup")
     yield "search"
+    tab.page.goto(tab.url + "manual/docs/guide/dashboard.html")
+    yield "the manual"
 
 
 def findings(tab) -> list[str]:
@@ -149,7 +153,7 @@ def test_a_viewer_sees_no_payload_and_no_control_that_changes_anything(nodes, op
     changes += "|Resend|Add a user|Add access rules|Edit|Import users|Require a login|Deactivate|Payload|Explore"
     routes = [("",), ("rules",), ("rules", "described"), ("actions",), ("webhooks", "refused"), ("actions", "refused")]
     routes += [("topics",), ("topics?tab=retained",), ("access",), ("access?tab=rules",), ("access?tab=bans",)]
-    routes += [("system?tab=nodes",), ("system?tab=alarms",), ("archives",)]
+    routes += [("system?tab=nodes",), ("system?tab=alarms",), ("archives",), ("flow",)]
     routes += [("messages",), ("clients",), ("clients", CLIENT_ID), ("messages", message_id)]
     for route in routes:
         tab.go(*route)

@@ -61,7 +61,7 @@ def codes(verdicts: dict[str, dict]) -> dict[str, tuple]:
 
 def cause(tab, health: dict) -> str:
     if tab.language == "en":
-        return health["message"].replace("http:refused~1", "refused #1")
+        return health["message"].replace("action http:refused~1", "action refused #1")
     return re.search(rf'health_{health["reason"]}: "(.*)"', (FOLDER / "locales/zh-codes.js").read_text())[1]
 
 

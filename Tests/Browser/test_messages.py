@@ -145,6 +145,7 @@ def test_a_new_node_has_empty_screens_and_gets_an_archive(lone_node, open_tab):
     tab = open_tab(lone_node)
     for screen, text in (
         ("", "The node is running"),
+        ("flow", "No rules yet"),
         ("rules", "No rules yet"),
         ("actions", "No actions yet"),
         ("clients", "No clients"),
