@@ -2,6 +2,7 @@ import Broker
 import Dispatcher
 package import JSONTree
 import RowQueue
+import RuleFiles
 
 /// Several changes of the API's objects in one commit, and what they would do to queued rows.
 package enum EditOperations {
@@ -33,7 +34,25 @@ package enum EditOperations {
         package var rows: Int
     }
 
+    package struct Checked: ControlMessage {
+        /// Why the edits would be refused; see ``FieldProblem``.
+        package var problems: [JSONValue] = []
+        /// Of each edit, with its secrets masked.
+        package var definitions: [JSONValue]
+    }
+
     private static let maxEdits = 16
+
+    /// For a form, while the user types.
+    package static let check = ControlOperation<[Edit], Checked>.query("objects.check", .administer) {
+        plane, _, edits in
+        var checked = Checked(
+            definitions: edits.prefix(maxEdits).map { $0.key.document($0.definition ?? .null).maskedValue })
+        do throws(ControlError) {
+            try plane.rules.editor.checkAPIEdit { editor throws(ControlError) in try run(edits, &editor) }
+        } catch { checked.problems = error.problems }
+        return checked
+    }
 
     /// Fails as ``apply`` would.
     package static let plan = ControlOperation<[Edit], [Effect]>.query("objects.plan", .administer) { plane, _, edits in

@@ -1,10 +1,11 @@
+import Archive
 import Dispatcher
 package import JSONTree
 import RowQueue
 import RuleFiles
 import Sinks
 
-/// Tests a draft of a connector, an action, a source, or one of a rule's inline actions. Nothing is stored,
+/// Tests a draft of a connector, an action, a source, an archive's bucket, or one of a rule's inline actions. Nothing is stored,
 /// and no row is sent. [EMQX: connectors_probe, actions_probe]
 package enum ProbeOperations {
     package struct Draft: ControlMessage {
@@ -27,10 +28,12 @@ package enum ProbeOperations {
     package static let probe = ControlOperation<Draft, Done>.change("objects.probe", audit: \.key.id) {
         plane, _, draft in
         let documents = try documents(for: draft, among: APIRuleSet(plane.rules.editor.catalog).documents)
+        guard let action = try plane.rules.editor.compile(drafts: documents).actions.first else { return Done() }
+        if let bucket = try ArchiveBucket.target(of: action.configuration, type: action.sinkType) {
+            _ = try S3Client(bucket.forReading).list(prefix: bucket.prefix, after: "", token: nil)
+        }
         // Other types write files, which a test must not create.
-        guard let action = try plane.rules.editor.compile(drafts: documents).actions.first,
-            action.sinkType.probeParameters != nil
-        else { return Done() }
+        guard action.sinkType.probeParameters != nil else { return Done() }
         let state = try SinkRuntime.withSink(
             action.sinkDefinition(dataDirectory: "/", stores: false), logger: plane.logger
         ) { sink in
@@ -53,9 +56,13 @@ package enum ProbeOperations {
         // The probe must not take over the session of the running action.
         document.value["clientid"] = nil
         guard document.kind != .connector else { return [document] + action(probing: document) }
-        guard let name = document.value["connector"]?.string else { return [document] }
-        guard var connector = stored[ObjectKey(kind: .connector, type: document.type, name: name).id] else {
-            throw ControlError(.rejected, "the API has no connector \(document.type):\(name)")
+        let upload = document.value["upload"]?["connector"]?.string
+        guard let name = upload ?? document.value["connector"]?.string else { return [document] }
+        let key = ObjectKey(kind: .connector, type: upload == nil ? document.type : "s3", name: name)
+        guard var connector = stored[key.id] else {
+            let message = "the API has no connector \(key.type):\(name)"
+            let path = upload == nil ? ["connector"] : ["upload", "connector"]
+            throw ControlError(.rejected, message, problems: [FieldProblem("REF001", message, in: document, at: path)])
         }
         connector.value["enable"] = nil
         return [document, connector] + (document.kind == .source ? action(probing: connector) : [])

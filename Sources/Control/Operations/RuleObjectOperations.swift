@@ -114,7 +114,7 @@ package enum RuleObjectOperations {
 
     static let all: [any AnyControlOperation] = [
         list, show, put, delete, enable, testWebhook, SQLOperations.check, SQLOperations.test,
-        PreviewOperations.preview, EditOperations.plan, EditOperations.apply,
+        PreviewOperations.preview, EditOperations.check, EditOperations.plan, EditOperations.apply,
     ]
 
     /// By id.

@@ -37,9 +37,10 @@ struct APIRuleSet {
 
     static func checkName(of document: RuleObjectDocument) throws(ControlError) {
         guard document.hasValidName, !document.name.hasPrefix("x-") else {
+            let message =
+                "a name must be at most 255 letters, digits, - and _, and start with a letter or digit, but not x-"
             throw ControlError(
-                .rejected,
-                "a name must be at most 255 letters, digits, - and _, and start with a letter or digit, but not x-")
+                .rejected, message, problems: [FieldProblem("INVALID_NAME", message, in: document, at: ["name"])])
         }
     }
 
@@ -106,9 +107,9 @@ struct APIRuleSet {
     func check(against before: APIRuleSet, _ options: RuleFileLoader.LoadOptions) throws(ControlError) -> [RuleObject] {
         var errors = errors(options)
         if !errors.isEmpty {
-            let known = Dictionary(before.errors(options).map { ($0, 1) }, uniquingKeysWith: +)
-            let counts = Dictionary(errors.map { ($0, 1) }, uniquingKeysWith: +)
-            errors.removeAll { counts[$0, default: 0] <= known[$0, default: 0] }
+            let known = Dictionary(before.errors(options).map { (Self.line($0), 1) }, uniquingKeysWith: +)
+            let counts = Dictionary(errors.map { (Self.line($0), 1) }, uniquingKeysWith: +)
+            errors.removeAll { counts[Self.line($0), default: 0] <= known[Self.line($0), default: 0] }
         }
         guard errors.isEmpty else { throw Self.invalid(errors) }
         return SubmittedRuleFiles.index(files.map(\.source))
@@ -126,7 +127,7 @@ struct APIRuleSet {
         RuleFileLoader.load([file("<api>", drafts).source], restricted(options))
     }
 
-    private func errors(_ options: RuleFileLoader.LoadOptions) -> [String] {
+    private func errors(_ options: RuleFileLoader.LoadOptions) -> [ConfigProblem] {
         var options = Self.restricted(options)
         for entry in catalog.entries.values where entry.origin != nil && entry.document.kind == .action {
             options.externalActions.insert("\(entry.document.type):\(entry.document.name)")
@@ -137,11 +138,12 @@ struct APIRuleSet {
         return Self.errors(in: RuleFileLoader.load(files.map(\.source), options))
     }
 
-    /// Without their positions, which are in files that the caller has never seen, and with webhooks by their own names.
-    static func errors(in loaded: LoadedRules) -> [String] {
-        loaded.problems.filter { $0.severity == .error }.map {
-            namingWebhooks("\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? ""))
-        }
+    static func errors(in loaded: LoadedRules) -> [ConfigProblem] { loaded.problems.filter { $0.severity == .error } }
+
+    /// Without positions, which are in files that the caller has never seen, and with webhooks by their own names.
+    static func line(_ problem: ConfigProblem) -> String {
+        let hint = problem.hint.flatMap { FieldProblem.hasPosition($0) ? nil : "; \($0)" }
+        return namingWebhooks("\(problem.code): \(problem.message)" + (hint ?? ""))
     }
 
     /// Replaces the rule, action and connector that a webhook is made of with the webhook.
@@ -159,7 +161,8 @@ struct APIRuleSet {
         return options
     }
 
-    private static func invalid(_ errors: [String]) -> ControlError {
-        ControlError(.rejected, errors.prefix(20).joined(separator: "\n"))
+    private static func invalid(_ errors: [ConfigProblem]) -> ControlError {
+        ControlError(
+            .rejected, errors.prefix(20).map(line).joined(separator: "\n"), problems: FieldProblem.all(in: errors))
     }
 }

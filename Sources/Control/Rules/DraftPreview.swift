@@ -37,14 +37,49 @@ struct DraftPreview {
     }
 
     private mutating func run() throws(ControlError) {
-        var shown = document
-        shown.value = document.maskedValue
+        let shown = Self.masked(document)
         restoreSecrets()
         let (statement, draft) = document.kind == .rule ? try compileRule() : compileWebhook()
         let validations = rules.definitions.validations
-        let preview = statement.flatMap { evaluate($0.checked(by: validations), draft) }
+        let checked = statement?.checked(by: validations)
+        let preview = checked.flatMap { evaluate($0, draft) }
         if let preview { result.add(preview) }
-        result.yaml = PreviewFile.text(shown, preview: preview)
+        let example = preview?.reason == "error" ? checked.flatMap { passingExample(for: $0) } : nil
+        result.yaml = PreviewFile.text(shown, used: usedObjects.map(Self.masked), preview: example ?? preview)
+    }
+
+    private static func masked(_ document: RuleObjectDocument) -> RuleObjectDocument {
+        var masked = document
+        masked.value = document.maskedValue
+        return masked
+    }
+
+    /// The API's objects that the draft uses, directly or not. A rule file cannot refer to them.
+    private var usedObjects: [RuleObjectDocument] {
+        var rest = APIRuleSet(rules.editor.catalog).documents.values.sorted { $0.id < $1.id }
+        var found = [document]
+        var next = 0
+        while next < found.count {
+            let user = found[next]
+            let handlers = ([user.value] + user.actionItems).compactMap { $0["on_error"]?.string }
+            let used = rest.filter {
+                $0.isUsed(by: user) || $0.kind == .action && handlers.contains("dead_letter:\($0.typedName)")
+            }
+            rest.removeAll { object in used.contains { $0.id == object.id } }
+            found += used
+            next += 1
+        }
+        return Array(found.dropFirst())
+    }
+
+    /// For the inline test, in place of an input on which the statement fails.
+    private func passingExample(for statement: TriedRule) -> RulePreview? {
+        guard let sql = document.value["sql"]?.string else { return nil }
+        var context = (request.context ?? [:]).filter { $0.key != "payload_base64" }
+        context["payload"] = .string(ExamplePayload.text(for: sql))
+        // An event without a payload, or a typed one that the guess does not fit, keeps the user's input.
+        let example = try? RulePreview(statement, draft: nil, [Self.event(context, for: statement)])
+        return example?.reason == "error" ? nil : example
     }
 
     private mutating func restoreSecrets() {
@@ -78,7 +113,7 @@ struct DraftPreview {
 
     private mutating func load(_ document: RuleObjectDocument) -> RulePreview.Draft? {
         let loaded = rules.editor.load(draft: document, actions: Set(actions.map(\.id)))
-        result.problems += APIRuleSet.errors(in: loaded).prefix(20)
+        result.problems += APIRuleSet.errors(in: loaded).prefix(20).map(APIRuleSet.line)
         return RulePreview.Draft(loaded, isWebhook: document.kind == .webhook, existingActions: actions)
     }
 

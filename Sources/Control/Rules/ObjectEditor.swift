@@ -119,8 +119,11 @@ struct ObjectEditor {
     }
 
     private func requireFreeName(for document: RuleObjectDocument) throws(ControlError) {
-        guard try objects.editable(document.id) == nil else {
+        do throws(ControlError) {
+            guard try objects.editable(document.id) != nil else { return }
             throw ControlError(.alreadyExists, "\(document.label) already exists")
+        } catch {
+            throw error.with(FieldProblem("ALREADY_EXISTS", "the name is taken", in: document, at: ["name"]))
         }
     }
 

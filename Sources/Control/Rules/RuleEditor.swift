@@ -115,6 +115,11 @@ package final class RuleEditor: Sendable {
         return installer.active.preview { installer.compile(state).loaded }
     }
 
+    /// Only checks it.
+    func checkAPIEdit(_ edit: (inout ObjectEditor) throws(ControlError) -> Void) throws(ControlError) {
+        _ = try apiCommit(to: source.state, by: "", edit)
+    }
+
     private func apiCommit(to state: MetaState, by: String, _ edit: (inout ObjectEditor) throws(ControlError) -> Void)
         throws(ControlError) -> RuleCommit
     {

@@ -3,12 +3,19 @@ package import JSONTree
 import RuleFiles
 import Sinks
 
-/// The declared keys of actions, connectors and short forms, from which the dashboard generates its forms.
+/// The declared keys of rules, actions, connectors, sources and short forms, from which the dashboard generates its forms.
 package enum RuleForms {
     /// By ``RuleFileSchema/forms``' names. A key has `name`, `doc` and `kind`: `text`, `boolean`, `number`, `choice` (with
     /// `choices`), `list`, `map`, `group` (with `fields`) or `any`; and where they apply `aliases`, `default`, `required`,
-    /// `secret`, `main` (shown at once), `multiline`, and `only` (the `key` and `values` of a choice that it depends on).
-    package static let all = RuleFileSchema.forms.mapValues(described)
+    /// `secret`, `main` (shown at once), `multiline`, `only` (the `key` and `values` of a choice that it depends on), and
+    /// `prefix` (how a value must begin in an object of the API).
+    package static let all = Dictionary(
+        uniqueKeysWithValues: RuleFileSchema.forms.map { name, fields in
+            (name, withPrefix(described(fields), of: outputPaths[name]))
+        })
+
+    /// By form, the key that names the file to write.
+    private static let outputPaths = ["action:file": "path", "inline:file": "path", "connector:disk_log": "filepath"]
 
     /// The types of actions. `inline` is the key of a new inline action, and `testable` says whether its connector can be probed.
     package static let types = SinkRegistry.all.map { type -> JSONValue in
@@ -19,6 +26,10 @@ package enum RuleForms {
         ]
         if type.hasInlineForm { json["inline"] = .string(type.label.inlineName ?? type.name) }
         return json
+    }
+
+    private static func withPrefix(_ keys: JSONValue, of path: String?) -> JSONValue {
+        .array((keys.items ?? []).map { $0["name"]?.string == path ? $0.overlaid(by: ["prefix": "files/"]) : $0 })
     }
 
     private static func described(_ fields: [any ConfigField]) -> JSONValue {

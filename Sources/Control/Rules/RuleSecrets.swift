@@ -11,7 +11,8 @@ enum RuleSecrets {
     static func restored(_ document: RuleObjectDocument, from previous: RuleObjectDocument?) throws(ControlError)
         -> JSONValue
     {
-        try restored(document.value, previous?.value, previous?.maskedValue, at: document.rootKey, path: "")
+        try restored(
+            document.value, previous?.value, previous?.maskedValue, at: document.rootKey, path: "", of: document)
     }
 
     /// One of a rule's actions, with the secrets that ``restored(_:from:)`` gives it. The others' masks need not be valid.
@@ -24,7 +25,7 @@ enum RuleSecrets {
         let source = sources(of: rule.actionItems, among: shown)[index]
         return try restored(
             rule.actionItems[index], source.map { stored[$0] }, source.map { shown[$0] }, at: key,
-            path: "actions[\(index)]")
+            path: "actions[\(index)]", of: rule)
     }
 
     /// A connector's secrets must be entered again when its server changes, but those of its actions need not. So the
@@ -51,7 +52,8 @@ enum RuleSecrets {
     }
 
     private static func restored(
-        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, at key: DefinitionKey, path: String
+        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, at key: DefinitionKey, path: String,
+        of document: RuleObjectDocument
     ) throws(ControlError) -> JSONValue {
         if shown == value, let previous { return previous }
         switch value {
@@ -60,7 +62,7 @@ enum RuleSecrets {
             for (name, member) in members {
                 members[name] = try restored(
                     member, isSame ? previous?[name] : nil, shown?[name], at: key.member(name),
-                    path: path.isEmpty ? name : "\(path).\(name)")
+                    path: path.isEmpty ? name : "\(path).\(name)", of: document)
             }
             return .object(members)
         case .array(var items):
@@ -68,14 +70,16 @@ enum RuleSecrets {
             for index in items.indices {
                 func item(_ list: JSONValue?) -> JSONValue? { sources[index].flatMap { list?.items?[$0] } }
                 items[index] = try restored(
-                    items[index], item(previous), item(shown), at: key, path: "\(path)[\(index)]")
+                    items[index], item(previous), item(shown), at: key, path: "\(path)[\(index)]", of: document)
             }
             return .array(items)
         case .string(let text) where key.hasMask(in: text):
+            let keys = path.split { ".[]".contains($0) }.map(String.init)
             throw ControlError(
                 .rejected,
                 "\(path) has \(mask) in place of a secret that is not stored there, was stored for another destination, "
-                    + "or could be one of several\nNext: send the secret itself")
+                    + "or could be one of several\nNext: send the secret itself",
+                problems: [FieldProblem("MASKED_SECRET", "enter the secret again", in: document, at: keys)])
         default: return value
         }
     }

@@ -7,11 +7,12 @@ package enum RuleFileSchema {
     /// Indented JSON.
     package static var text: String { JSONSchema.text(title: "Sluice rule file", roots) }
 
-    /// The keys of each object that a form can edit, by `inline:<type>`, `action:<type>`, `connector:<type>`, `republish`,
-    /// `webhook` and `archive`. Those that say where a row goes come first.
+    /// The keys of each object that a form can edit, by `inline:<type>`, `action:<type>`, `connector:<type>`,
+    /// `source:<type>`, `rule`, `republish`, `webhook` and `archive`. Those that say where a row goes come first.
     package static var forms: [String: [any ConfigField]] {
         var forms = [
-            "republish": RepublishFields.all.fields, "webhook": flat("http") + [RootSugar.description],
+            "rule": RuleFields.all.fields, "republish": RepublishFields.all.fields,
+            "webhook": flat("http") + [RootSugar.description],
             "archive": [RootSugar.trigger, RootSugar.events, RootSugar.deliveries, RootSugar.description]
                 + flat("archive") + archiveOptions,
         ]
@@ -20,6 +21,7 @@ package enum RuleFileSchema {
             if type.hasInlineForm { forms["inline:\(type.name)"] = flat(type.name) + [inlineName] }
         }
         for type in SinkRegistry.connectors { forms["connector:\(type.name)"] = type.fields.fields }
+        for type in SourceRegistry.all { forms["source:\(type.typeName)"] = type.fields.fields }
         return forms
     }
 

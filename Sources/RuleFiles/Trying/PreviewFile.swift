@@ -8,26 +8,58 @@ package enum PreviewFile {
 
     /// - Parameters:
     ///   - document: with its secrets masked. A rule file may hold none, so they become environment variables.
+    ///   - used: the actions, sources and connectors that the file must define for it, masked too.
     ///   - preview: becomes the inline test of a rule.
-    package static func text(_ document: RuleObjectDocument, preview: RulePreview?) -> String {
-        var (document, variables) = (document, [String]())
+    package static func text(_ document: RuleObjectDocument, used: [RuleObjectDocument], preview: RulePreview?)
+        -> String
+    {
+        var variables: [String] = []
         let prefix = document.name.uppercased().replacing("-", with: "_")
-        document.value = replacingMasks(in: document.value) {
-            variables.append("SECRET_\(prefix)_\(variables.count + 1)")
-            return "${env:\(variables[variables.count - 1])}"
+        func withReferences(_ object: RuleObjectDocument) -> RuleObjectDocument {
+            var object = object
+            object.value = replacingMasks(in: object.value) {
+                variables.append("SECRET_\(prefix)_\(variables.count + 1)")
+                return "${env:\(variables[variables.count - 1])}"
+            }
+            return object
         }
+        let document = withReferences(document)
+        let others = definitions(used.map(withReferences))
         // The file lacks the checks, so a test of a refused message cannot be verified.
-        guard document.kind == .rule, let preview, !preview.hasRefusal else { return text(document, test: nil) }
+        guard document.kind == .rule, let preview, !preview.hasRefusal else {
+            return text(document, test: nil) + others
+        }
+        let env = JSONValue.object(Dictionary(uniqueKeysWithValues: variables.map { ($0, .string(testSecret)) }))
         // The actions may be defined elsewhere, and do not change the rows.
         var bare = document
         (bare.value["actions"], bare.value["on_error"]) = (nil, nil)
-        var passing = tests(of: preview).first { test in
-            RuleTestRunner.run([SourceFile(name: "preview.yaml", text: text(bare, test: test))]).map(\.passed) == [true]
+        let passing = tests(of: preview).map { variables.isEmpty ? $0 : $0.overlaid(by: ["env": env]) }.first { test in
+            let file = SourceFile(name: "preview.yaml", text: text(bare, test: test) + others)
+            return RuleTestRunner.run([file]).map(\.passed) == [true]
         }
-        if !variables.isEmpty {
-            passing?["env"] = .object(Dictionary(uniqueKeysWithValues: variables.map { ($0, .string(testSecret)) }))
+        return text(document, test: passing) + others
+    }
+
+    private static func definitions(_ objects: [RuleObjectDocument]) -> String {
+        let roots = objects.reduce(JSONValue.object([:])) { roots, object in
+            roots.overlaid(by: [object.kind.root: [object.type: [object.name: object.value]]])
         }
-        return text(document, test: passing)
+        return mapping(roots)
+    }
+
+    /// As `JSONValue.yaml`, but a mapping in a list is a block too.
+    private static func mapping(_ value: JSONValue) -> String {
+        (value.members ?? [:]).sorted { $0.key < $1.key }.map { key, member -> String in
+            let head = JSONValue.object([key: .null]).yaml.dropLast(" null\n".count) + "\n"
+            if member.hasMembers { return String(head) + indented(mapping(member), by: 2) }
+            guard let items = member.items, !items.isEmpty else { return JSONValue.object([key: member]).yaml }
+            return String(head) + items.map(item).joined()
+        }.joined()
+    }
+
+    private static func item(_ value: JSONValue) -> String {
+        guard value.hasMembers else { return String(JSONValue.object(["a": [value]]).yaml.dropFirst("a:\n".count)) }
+        return "  - " + String(indented(mapping(value), by: 4).dropFirst(4))
     }
 
     private static func replacingMasks(in value: JSONValue, with reference: () -> String) -> JSONValue {
@@ -75,8 +107,8 @@ package enum PreviewFile {
             rest["sql"] = nil
             body = "sql: " + sql
         }
-        body += rest.yaml
-        if let test { body += "tests:\n  - name: example\n" + indented(test.yaml, by: 4) }
+        body += mapping(rest)
+        if let test { body += "tests:\n  - name: example\n" + indented(mapping(test), by: 4) }
         let name = document.name.first?.isLetter == true ? document.name : JSONValue.string(document.name).text
         return "version: 1\n\(document.kind.root):\n  \(name):"
             + (body.isEmpty ? " {}\n" : "\n" + indented(body, by: 4))
@@ -102,6 +134,8 @@ package enum PreviewFile {
 }
 
 extension JSONValue {
+    fileprivate var hasMembers: Bool { members?.isEmpty == false }
+
     /// A rule's metadata without what the API adds; nil if nothing is left.
     fileprivate var withoutTimes: JSONValue? {
         let own = members?.filter { !["created_at", "last_modified_at"].contains($0.key) } ?? [:]

@@ -7,7 +7,7 @@ import RuleEngine
 
 /// `actions.archive`, which the short form `archive.<name>` becomes.
 struct ArchiveSinkType: SinkType {
-    fileprivate enum Fields {
+    enum Fields {
         static let folder = Field(
             "folder", .nonEmptyString, hotReload: true, doc: "Directory in `archive/`; default: the action's name."
         ).with(.plain)
@@ -88,9 +88,7 @@ struct ArchiveSinkType: SinkType {
         (retention.maxAge, retention.maxBytes, retention.minFreeBytes) = (
             limits[Fields.maxAge], limits[Fields.maxBytes]?.bytes, limits[Fields.minFree]?.bytes
         )
-        let upload = try values[Fields.upload].map { upload throws(SinkFailure) in
-            try S3Fields.target(upload, connector: action.requiredConnector)
-        }
+        let upload = try ArchiveBucket.target(of: action, type: self)
         let settings = ArchiveSink.Settings(
             name: values[Fields.folder] ?? action.name, retention: retention, upload: upload,
             store: environment.archives, coverage: environment.coverage,
