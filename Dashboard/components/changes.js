@@ -9,6 +9,7 @@ import { reopen } from "../core/router.js";
 import { saveObstacle, status } from "../core/status.js";
 import { confirm } from "./dialog.js";
 import { button, field, input, toggleSwitch } from "./form.js";
+import { problemView } from "./problem-texts.js";
 import { missingNodes, notice } from "./states.js";
 
 /** @param {BacklogEffect} change */
@@ -36,16 +37,49 @@ function effectNotice({ name, effect, rows: n }) {
   return notice(effect === "removed" ? "warning" : "neutral", texts[effect]);
 }
 
+/** Stands for a name that the user has not entered yet. */
+export const DRAFT_NAME = "unnamed-draft";
+
+/**
+ * An edit can break another object, whose keys the form does not have.
+ * @param {FieldProblem[]} problems
+ * @param {Edit[]} edits
+ */
+function withSubjects(problems, edits) {
+  const names = edits.flatMap(({ key, name }) => [key.name, name]);
+  return problems.map((problem) => (names.includes(problem.name) ? problem : { ...problem, subject: problem.name }));
+}
+
+/**
+ * Finds why the node would refuse the edits. A change of a read-only object is checked as a new object.
+ * @param {Edit[]} edits
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{ problems: FieldProblem[], definitions: Definition[] }>} the definitions have masks for secrets
+ */
+export async function checkEdits(edits, signal) {
+  const drafts = edits.map(({ verb, key, definition, base }) =>
+    base?.origin || !key.name
+      ? { verb: /** @type {const} */ ("create"), key: { ...key, name: DRAFT_NAME }, definition }
+      : { verb, key, definition },
+  );
+  const { problems, definitions } = await operate("objects.check", drafts, signal);
+  return { problems: withSubjects(problems, drafts), definitions };
+}
+
 /**
  * @param {string} operation
  * @param {Edit[]} edits
  */
 function run(operation, edits) {
   return operate(operation, edits).catch((error) => {
-    const isOutdated = error instanceof APIError && error.code === "CONFLICT" && /concurrently/.test(error.message);
-    throw isOutdated
-      ? new Error(t("Someone else has changed it since you began. Copy your changes, then discard them."))
-      : error;
+    if (!(error instanceof APIError)) throw error;
+    if (error.code === "CONFLICT" && /concurrently/.test(error.message))
+      throw new Error(t("Someone else has changed it since you began. Copy your changes, then discard them."));
+    if (!error.problems) throw error;
+    const problems = withSubjects(error.problems, edits);
+    // The message is for a toast, where there is no form.
+    const lines = problems.map((problem) => h("p", {}, problemView(problem, problem.path)).textContent);
+    throw Object.assign(new Error(lines.join("\n")), { problems });
   });
 }
 
@@ -123,7 +157,7 @@ export function enableSwitch(key, { isEnabled, origin = "API" }, done) {
  * @param {{ title: string, verb: string, proposal: string, text: string, done: (name: string) => unknown }} options
  */
 export function askForName(edit, { title, verb, proposal, text, done }) {
-  const name = input({ value: proposal, required: true });
+  const name = input({ value: proposal, required: true, "data-path": "name" });
   confirm({
     title,
     verb,

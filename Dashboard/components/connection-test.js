@@ -5,17 +5,34 @@ import { findType } from "../core/action-types.js";
 import { h, replace } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { button } from "./form.js";
+import { limitProblems, problemsOf, showProblems } from "./problems.js";
 import { messageOf, notice } from "./states.js";
 
 /**
- * The fields of a server, followed by a button that tests them if the type has a test.
- * @param {string} type
- * @param {Child} fields
- * @param {() => { key: ObjectKey, definition: Definition, index?: number }} draft masks stand for the secrets of the
- *   key's object; `index` chooses one of a rule's actions
+ * Masks stand for the secrets of the key's object; `index` chooses one of a rule's actions.
+ * @typedef {() => { key: ObjectKey, definition: Definition, index?: number }} ServerDraft
  */
-export function withConnectionTest(type, fields, draft) {
-  if (!session.isAdministrator || !findType(type)?.testable) return fields;
+
+/**
+ * @param {HTMLElement} fields
+ * @param {unknown} error
+ */
+function failure(fields, error) {
+  const problems = problemsOf(error)?.map((problem) =>
+    // The fields of an inline action begin below `actions`, its index and its type.
+    problem.kind === "rule" ? { ...problem, path: problem.path.slice(3) } : problem,
+  );
+  if (problems) return showProblems(fields, problems, true);
+  return notice("bad", h("strong", {}, t("The connection failed.")), h("p", { lang: "en" }, messageOf(error)));
+}
+
+/**
+ * The fields of a server, followed by a button that tests them.
+ * @param {Child} fields
+ * @param {ServerDraft} draft
+ */
+export function testedFields(fields, draft) {
+  if (!session.isAdministrator) return fields;
   const result = h("div", { "aria-live": "polite" });
   let edits = 0;
   // A result says nothing about other settings.
@@ -26,12 +43,25 @@ export function withConnectionTest(type, fields, draft) {
   async function test() {
     const tested = edits;
     replace(result);
-    const outcome = await operate("objects.probe", draft()).then(
-      () => notice("good", t("The connection works. No row was sent.")),
-      (error) => notice("bad", messageOf(error)),
-    );
-    if (tested === edits) replace(result, outcome);
+    try {
+      await operate("objects.probe", draft());
+      if (tested === edits) replace(result, notice("good", t("The connection works. No row was sent.")));
+    } catch (error) {
+      if (tested === edits) replace(result, failure(element, error));
+    }
   }
   const controls = h("div", { class: "row" }, button(t("Test connection"), test));
-  return h("div", { class: "stack", oninput }, fields, controls, result);
+  const element = h("div", { class: "stack", oninput }, fields, controls, result);
+  limitProblems(element, (kind = "connector") => kind === "connector" || draft().key.kind !== "connector");
+  return element;
+}
+
+/**
+ * The same, but without the button if the type has no test.
+ * @param {string} type
+ * @param {Child} fields
+ * @param {ServerDraft} draft
+ */
+export function withConnectionTest(type, fields, draft) {
+  return findType(type)?.testable ? testedFields(fields, draft) : fields;
 }

@@ -4,7 +4,8 @@ import { h, replace, uniqueId } from "../core/dom.js";
 import { setQuery } from "../core/router.js";
 import { onStatus, saveObstacle } from "../core/status.js";
 import { debounced } from "../core/tasks.js";
-import { messageOf, notice, toast } from "./states.js";
+import { problemReporter } from "./problems.js";
+import { messageOf, toast } from "./states.js";
 
 /** @typedef {HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement} Control */
 /** @typedef {import("../core/dom.js").Attributes} Attributes */
@@ -40,7 +41,7 @@ export function select(options, selected, attributes = {}) {
 }
 
 /**
- * @param {string} label
+ * @param {Child} label
  * @param {Control} control
  * @param {Child} [hint]
  */
@@ -93,19 +94,18 @@ export function onEdit(element, listener) {
 const busy = new WeakSet();
 
 /**
- * Runs one action at a time for a button or a form.
+ * Runs one action at a time for a button or a form. A failure is shown as a toast.
  * @param {Element} element
  * @param {() => unknown} action
- * @param {(error: unknown) => void} onError
  */
-async function perform(element, action, onError) {
+async function perform(element, action) {
   if (busy.has(element)) return;
   busy.add(element);
   element.setAttribute("aria-busy", "true");
   try {
     await action();
   } catch (error) {
-    if (!(error instanceof DOMException && error.name === "AbortError")) onError(error);
+    if (!(error instanceof DOMException && error.name === "AbortError")) toast("bad", messageOf(error));
   } finally {
     busy.delete(element);
     element.removeAttribute("aria-busy");
@@ -119,25 +119,34 @@ async function perform(element, action, onError) {
  * @param {Attributes} attributes
  */
 export function button(label, action, attributes = {}) {
-  const onclick = (/** @type {{ currentTarget: Element }} */ event) =>
-    perform(event.currentTarget, action, (error) => toast("bad", messageOf(error)));
+  const onclick = (/** @type {{ currentTarget: Element }} */ event) => perform(event.currentTarget, action);
   return h("button", { type: "button", onclick, ...attributes }, label);
 }
 
 /**
- * A failure of `submit` is shown above the last child, which holds the buttons.
+ * A problem is shown beside its field. Any other failure of `submit` is shown above the last child, which holds the
+ * buttons.
  * @param {() => unknown} submit
  * @param {Child[]} content
  */
 export function form(submit, ...content) {
-  const failure = h("div");
-  const element = h("form", { class: "stack" }, content.slice(0, -1), failure, content.slice(-1));
+  return checkedForm({ submit }, ...content);
+}
+
+/**
+ * The same. With `check`, the problems of edited fields are also shown while the user types.
+ * @param {{ submit: () => unknown, check?: import("./problems.js").Check, signal?: AbortSignal }} options
+ * @param {Child[]} content
+ */
+export function checkedForm({ submit, check, signal }, ...content) {
+  const element = h("form", { class: "stack", novalidate: true });
+  const problems = problemReporter(element, check && signal && { check, signal });
+  replace(element, content.slice(0, -1), problems.element, content.slice(-1));
   element.onsubmit = (event) => {
     event.preventDefault();
-    replace(failure);
-    perform(element, submit, (error) => replace(failure, notice("bad", messageOf(error))));
+    perform(element, () => problems.attempt(submit));
   };
-  return element;
+  return Object.assign(element, { problems });
 }
 
 /**

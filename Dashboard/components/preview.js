@@ -5,7 +5,7 @@ import { t } from "../core/i18n.js";
 import { highlightedJSON, preformatted } from "./code.js";
 import { requestView } from "./http.js";
 import { displayName } from "./links.js";
-import { badge, nodeMessage, notice, problemNotice } from "./states.js";
+import { badge, nodeMessage, notice } from "./states.js";
 
 /** @param {Preview} preview */
 export function whyNoRow({ reason, message }) {
@@ -28,6 +28,22 @@ export function whyNoRow({ reason, message }) {
 }
 
 /**
+ * Why the input or an action has no result. The form shows the problems of the definition, beside their fields.
+ * @param {Preview} preview
+ */
+export function previewProblems({ problems, unrendered }) {
+  const ofInput = problems.flatMap((problem) => /^context: (.*)/s.exec(problem)?.[1] ?? []);
+  return [
+    [...new Set(ofInput)].map((problem) =>
+      notice("bad", h("strong", {}, t("The input is not valid.")), h("p", { lang: "en" }, problem)),
+    ),
+    ofInput.length < problems.length
+      ? notice("neutral", t("The preview leaves out settings that are incomplete or invalid."))
+      : unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
+  ];
+}
+
+/**
  * @param {Child} title
  * @param {Child} content
  */
@@ -37,7 +53,7 @@ function part(title, content) {
 
 /** @param {Preview} preview */
 export function previewView(preview) {
-  const { diagnostics, problems, rows, requests, published, lines, unrendered } = preview;
+  const { diagnostics, rows, requests, published, lines } = preview;
   const hasEffects = requests.length + published.length + lines.length > 0;
   const hasTimes = preview.row_times.some((time) => time > 0);
   return [
@@ -53,8 +69,7 @@ export function previewView(preview) {
           preformatted(highlightedJSON(row)),
         ]),
       ),
-    [...new Set(problems)].map(problemNotice),
-    unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
+    previewProblems(preview),
     requests.map((request) => part(t("Request"), requestView(request))),
     published.map(({ topic, qos, payload, format }) =>
       part(

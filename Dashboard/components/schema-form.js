@@ -1,68 +1,17 @@
 // Forms that are generated from the node's declared keys. A field writes its key only when the user changes it.
 
 import { h } from "../core/dom.js";
-import { indentJSON } from "../core/format.js";
-import { t } from "../core/i18n.js";
+import { language, t } from "../core/i18n.js";
 import { read, write } from "../core/objects.js";
-import { field, input, passwordInput, select, textArea } from "./form.js";
+import CHINESE from "../locales/zh-fields.js";
+import { field } from "./form.js";
+import { CODECS, controlFor } from "./key-controls.js";
 import { fold } from "./layout.js";
 
-/** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
+/** @typedef {import("./key-controls.js").Codec} Codec */
 /** @typedef {{ parent: string[], prefix: string, omit: string[], isOpen: boolean, updates: (() => void)[] }} Place */
 
-const lines = (/** @type {string} */ text) =>
-  text
-    .split("\n")
-    .map((line) => line.trim())
-    .filter(Boolean);
-const asJSON = (/** @type {unknown} */ value) =>
-  typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
-
-/**
- * An item of a list is one line. One that a line cannot hold as it is becomes a JSON string.
- * @param {unknown} item
- */
-function lineOf(item) {
-  const text = String(item);
-  return !text || /^[\s"]|\s$|[\n\r]/.test(text) ? JSON.stringify(text) : text;
-}
-
-/** @param {string} line */
-function itemOf(line) {
-  return /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u.test(line) ? JSON.parse(line) : line;
-}
-
-/** @type {Record<string, Codec>} by a key's kind */
-export const CODECS = {
-  text: { read: asJSON, write: (text) => text.trim() },
-  verbatim: { read: asJSON, write: String },
-  choice: { read: String, write: String },
-  number: { read: String, write: (text) => (/^-?\d{1,15}(\.\d+)?$/.test(text.trim()) ? Number(text) : text.trim()) },
-  boolean: { read: String, write: (text) => text && text === "true" },
-  list: {
-    read: (items) => [items].flat().map(lineOf).join("\n"),
-    write: (text) => text.trim() && lines(text).map(itemOf),
-  },
-  map: {
-    read: (map) =>
-      Object.entries(map)
-        .map(([name, value]) => `${name}: ${value}`)
-        .join("\n"),
-    write: (text) =>
-      text.trim() &&
-      Object.fromEntries(
-        lines(text).map((line) => {
-          const [name, ...value] = line.split(":");
-          return [name.trim(), value.join(":").trim()];
-        }),
-      ),
-  },
-  // As a mapping, a body's values are escaped and keep their types.
-  any: {
-    read: asJSON,
-    write: (text) => (/^[{[]/.test(indentJSON(text) ?? "") && !/\d{16}/.test(text) ? JSON.parse(text) : text),
-  },
-};
+export { CODECS };
 
 /**
  * @template {import("./form.js").Control} Control
@@ -75,6 +24,7 @@ export function bound(control, definition, path, codec = CODECS.text) {
   const value = read(definition, path);
   if (value != null) control.value = codec.read(value);
   control.oninput = () => write(definition, path, codec.write(control.value));
+  control.dataset.path = path.join(".");
   return control;
 }
 
@@ -92,35 +42,22 @@ export function locate(definition, parent, { name, aliases = [] }) {
 
 /**
  * @param {FormKey} key
- * @param {unknown} value
- * @returns {[import("./form.js").Control, Codec]}
+ * @param {string} name as rule files have it, which stands beside a label
+ * @returns {{ label: Child, hint: Child }}
  */
-function controlFor(key, value) {
-  const { kind, choices = ["true", "false"], default: preset = "", required, secret, multiline } = key;
-  const attributes = { class: "mono", placeholder: preset };
-  if (kind === "boolean" || kind === "choice") {
-    // A stored value may be spelled otherwise, or be a reference.
-    const words = [...new Set([...choices, ...(value == null ? [] : [String(value)])])];
-    const unset = preset ? t("Default: {value}", { value: preset }) : required ? t("Choose") : t("Default");
-    return [select([["", unset], ...words.map((word) => [word, word])], null), CODECS[kind]];
-  }
-  if (secret) return [passwordInput(attributes), CODECS.verbatim];
-  const rows = multiline ? 4 : 2;
-  if (kind === "list") return [textArea("", { rows, placeholder: t("One per line") }), CODECS.list];
-  if (kind === "map") return [textArea("", { rows: 2, placeholder: t("name: value, one per line") }), CODECS.map];
-  if (kind === "any" || kind === "group" || (value && typeof value === "object"))
-    return [textArea("", { rows: 2 }), CODECS.any];
-  if (multiline) return [textArea("", { rows, placeholder: preset }), CODECS.verbatim];
-  return [input(attributes), CODECS[kind]];
-}
-
-/**
- * @param {string} doc with code between backticks
- * @param {boolean} [isRequired]
- */
-function hint(doc, isRequired) {
+function textsOf(key, name) {
+  const translation = language === "en" ? undefined : CHINESE[`${key.name}: ${key.doc}`];
+  const [title, doc] = translation ?? [key.label, key.doc];
+  // Code stands between backticks.
   const parts = doc.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
-  return [isRequired && h("strong", {}, t("Required."), " "), h("span", { lang: "en" }, parts)];
+  return {
+    label: title ? [title, " ", h("code", { class: "key" }, name)] : name,
+    hint: [
+      key.required && h("strong", {}, t("Required."), " "),
+      h("span", { lang: title ? null : "en" }, parts),
+      key.prefix && [" ", t("{prefix} is a folder in the node's data directory.", { prefix: key.prefix })],
+    ],
+  };
 }
 
 /**
@@ -143,6 +80,17 @@ function followChoice(element, applies, isWritten, store) {
 }
 
 /**
+ * @param {string[]} path
+ * @param {Child} label
+ * @param {Child[]} content
+ */
+function groupFold(path, label, ...content) {
+  const element = fold(h("span", { class: typeof label === "string" && "mono" }, label), content);
+  element.dataset.path = path.join(".");
+  return element;
+}
+
+/**
  * @param {FormKey[]} keys
  * @param {Definition} definition
  * @param {Place} place
@@ -153,21 +101,19 @@ function section(keys, definition, place) {
   /** @type {[Child[], Child[]]} */
   const [plain, groups] = [[], []];
   for (const key of keys) {
-    const [path, label] = [locate(definition, parent, key), prefix + key.name];
+    const [path, name] = [locate(definition, parent, key), prefix + key.name];
     const value = read(definition, path);
-    if (omit.includes(label)) continue;
+    if (omit.includes(name)) continue;
+    const { label, hint } = textsOf(key, name);
     // A group may be written as its shorthand.
     if (key.fields && (value == null || (typeof value === "object" && !Array.isArray(value)))) {
-      const members = section(key.fields, definition, { ...place, parent: path, prefix: `${label}.` });
-      groups.push(
-        isOpen
-          ? members
-          : fold(h("span", { class: "mono" }, label), h("small", { class: "muted" }, hint(key.doc)), members),
-      );
+      const members = section(key.fields, definition, { ...place, parent: path, prefix: `${name}.` });
+      groups.push(isOpen ? members : groupFold(path, label, h("small", { class: "muted" }, hint), members));
       continue;
     }
     const [control, codec] = controlFor(key, value);
-    const element = field(label, bound(control, definition, path, codec), hint(key.doc, key.required));
+    control.dataset.key = name;
+    const element = field(label, bound(control, definition, path, codec), hint);
     plain.push(element);
     const { only } = key;
     if (!only) continue;
@@ -196,6 +142,21 @@ export function foldedFields(keys, definition, omit, updates = []) {
 }
 
 /**
+ * The fields of one group, the required ones first.
+ * @param {FormKey} group
+ * @param {Definition} definition which has the group
+ */
+export function groupFields({ name, fields = [] }, definition) {
+  const place = { parent: [name], prefix: `${name}.`, omit: [], isOpen: true, updates: [] };
+  return section(requiredFirst(fields), definition, place);
+}
+
+/** @param {FormKey[]} keys */
+function requiredFirst(keys) {
+  return [...keys].sort((one, other) => Number(!!other.required) - Number(!!one.required));
+}
+
+/**
  * The main keys, and a fold with all others.
  * @param {FormKey[]} keys
  * @param {Definition} definition
@@ -203,13 +164,12 @@ export function foldedFields(keys, definition, omit, updates = []) {
  */
 export function schemaFields(keys, definition, omit = []) {
   const [main, rest] = [keys.filter((key) => key.main), keys.filter((key) => !key.main)];
-  main.sort((one, other) => Number(!!other.required) - Number(!!one.required));
   /** @type {(() => void)[]} */
   const updates = [];
   return h(
     "div",
     { class: "stack", oninput: () => updates.forEach((update) => update()) },
-    section(main, definition, { parent: [], prefix: "", omit, isOpen: true, updates }),
+    section(requiredFirst(main), definition, { parent: [], prefix: "", omit, isOpen: true, updates }),
     rest.length > 0 && fold(t("All options"), foldedFields(rest, definition, omit, updates)),
   );
 }

@@ -62,6 +62,9 @@ export function sqlEditor(initial, complete) {
   const menu = h("ul", { id: uniqueId(), role: "listbox", "aria-label": t("Completions"), hidden: true });
   const area = textArea(initial, { "aria-label": "SQL", "aria-autocomplete": "list", "aria-controls": menu.id });
   const [copy, anchor, messages] = [h("pre", { "aria-hidden": "true" }), h("span"), h("div", { class: "diagnostics" })];
+  messages.id = uniqueId();
+  area.setAttribute("aria-describedby", messages.id);
+  area.dataset.path = "sql";
   /** @type {Diagnostic[]} */
   let diagnostics = [];
   /** @type {Completion[]} */

@@ -130,8 +130,3 @@ export function nodeMessage(code, message) {
   if (!meaning) return h("span", { lang: "en" }, message);
   return [meaning, h("small", { class: "below", lang: "en" }, message)];
 }
-
-/** @param {string} problem in a definition, such as `KEY003: …` */
-export function problemNotice(problem) {
-  return notice("bad", nodeMessage(/^[A-Z]+\d+(?=:)/.exec(problem)?.[0], problem));
-}

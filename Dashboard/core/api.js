@@ -9,11 +9,13 @@ export class APIError extends Error {
    * @param {number} status 0 if no response came
    * @param {string} code
    * @param {string} message
+   * @param {FieldProblem[]} [problems] of a definition
    */
-  constructor(status, code, message) {
+  constructor(status, code, message, problems) {
     super(message);
     this.status = status;
     this.code = code;
+    this.problems = problems;
   }
 }
 
@@ -62,7 +64,7 @@ async function send(method, path, body, signal, token = session.current?.token) 
   // A proxy's error page is not JSON.
   const failure = response.headers.get("content-type")?.includes("json") ? await response.json() : {};
   const message = failure.message ?? t("The server answered with HTTP {status}.", { status: response.status });
-  throw new APIError(response.status, failure.code ?? "", message);
+  throw new APIError(response.status, failure.code ?? "", message, failure.problems);
 }
 
 /**

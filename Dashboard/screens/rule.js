@@ -7,13 +7,14 @@ import { t } from "../core/i18n.js";
 import { keyOf, loadForms, loadObject } from "../core/objects.js";
 import { href, reopen } from "../core/router.js";
 import { debounced } from "../core/tasks.js";
-import { change, copyButtons, draftControls } from "../components/changes.js";
-import { codeBlock, copy } from "../components/code.js";
-import { diffView } from "../components/diff.js";
+import { change, checkEdits, copyButtons, draftControls } from "../components/changes.js";
+import { copy } from "../components/code.js";
+import { exportsFold } from "../components/exports.js";
 import { button, field, guardedSave, input, onEdit } from "../components/form.js";
 import { apiCommand } from "../components/http.js";
-import { card, fold, padded, pageHeader } from "../components/layout.js";
+import { card, padded, pageHeader } from "../components/layout.js";
 import { previewView } from "../components/preview.js";
+import { problemReporter } from "../components/problems.js";
 import { bound } from "../components/schema-form.js";
 import { sqlEditor } from "../components/sql-editor.js";
 import { announce, emptyState, loadingState, messageOf, notice } from "../components/states.js";
@@ -24,13 +25,10 @@ import { completions } from "./rule/completions.js";
 import { ruleHealth } from "./rule/health.js";
 import { showHelp } from "./rule/help.js";
 import { showHistory } from "./rule/history.js";
+import { optionsCard } from "./rule/options.js";
+import { reviewOf } from "./rule/review.js";
 import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
 import { stateCard } from "./rule/state.js";
-
-/** @param {Definition} definition */
-function asText({ sql, description, actions }) {
-  return [description && `-- ${description}`, sql.trimEnd(), "", JSON.stringify(actions, null, 2)].join("\n").trim();
-}
 
 /** @param {Sample | null} sample */
 function firstStatement(sample) {
@@ -78,6 +76,31 @@ function savedControls({ id, state_kind: stateKind }, isEditable) {
   ];
 }
 
+/**
+ * @param {Edit} edit
+ * @param {AbortSignal} signal
+ * @returns {Promise<FieldProblem[]>}
+ */
+async function problemsOf(edit, signal) {
+  if (!session.isAdministrator) return [];
+  const { problems } = await checkEdits([edit], signal);
+  // The editor lists the statement's own errors.
+  return problems.map((each) => ({ ...each, isShown: each.path[0] === "sql" && each.code.startsWith("SQL") }));
+}
+
+/**
+ * The API call that saves a rule. A PUT keeps the members that it is not given, and removes those that are null.
+ * @param {string} id
+ * @param {Definition | null} saved null for a new rule
+ * @param {Definition} definition
+ */
+function commandFor(id, saved, definition) {
+  const body = { ...definition, metadata: undefined };
+  if (!saved) return apiCommand("POST", "rules", { id, ...body });
+  const removed = Object.fromEntries(Object.keys(saved).map((key) => [key, null]));
+  return apiCommand("PUT", `rules/${id}`, { ...removed, ...body });
+}
+
 /** @param {Page} page */
 export async function render({ root, id, query, signal }) {
   replace(root, loadingState());
@@ -110,6 +133,7 @@ export async function render({ root, id, query, signal }) {
   const update = () => {
     definition.sql = editor.value();
     draft.keep();
+    problems.recheck();
     evaluate();
   };
   const actions = actionsEditor(definition.actions, { ruleId: rule?.id, forms, isEditable, onChange: update });
@@ -121,10 +145,15 @@ export async function render({ root, id, query, signal }) {
     onChange: () => evaluate(),
     hasSequence: true,
   });
-  const [result, exports] = [
-    h("div", { class: "stack", "aria-live": "polite" }, loadingState()),
-    h("div", { class: "stack" }),
-  ];
+  const result = h("div", { class: "stack", "aria-live": "polite" }, loadingState());
+  /** @returns {Edit} */
+  const edit = () => ({
+    verb: rule ? "update" : "create",
+    key: keyOf("rule", ruleId()),
+    definition: { ...definition, metadata },
+    base: draft.base,
+  });
+  const exports = exportsFold(edit, isEditable && ((masked) => commandFor(ruleId(), rule && saved, masked)), signal);
   const preview = (/** @type {AbortSignal} */ run) =>
     /** @type {Promise<Preview>} */ (
       post("preview", { kind: "rule", name: ruleId(), definition, context: sample.value(), later: sample.later() }, run)
@@ -140,11 +169,7 @@ export async function render({ root, id, query, signal }) {
       const answer = await preview(run);
       editor.setDiagnostics(answer.diagnostics);
       patch(result, previewView(answer));
-      // A PUT keeps the members that it is not given.
-      const call = rule
-        ? apiCommand("PUT", `rules/${rule.id}`, { description: "", ...definition })
-        : apiCommand("POST", "rules", { id: ruleId(), ...definition });
-      patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(call));
+      exports.update(answer.yaml);
     },
     (error) => patch(result, notice("bad", messageOf(error))),
   );
@@ -155,19 +180,14 @@ export async function render({ root, id, query, signal }) {
       throw new Error(t("Fix the errors in the SQL first."));
     await copy(yaml);
   };
-  const save = () =>
+  // A file's rule may refer to variables and files, which a draft may not.
+  const copyChecked = () => (isEditable ? problems.attempt(copyYAML) : copyYAML());
+  const save = async () =>
     change({
       title: t("Save {name}", { name: ruleId() }),
       verb: t("Save"),
-      edits: [
-        {
-          verb: rule ? "update" : "create",
-          key: keyOf("rule", ruleId()),
-          definition: { ...definition, metadata },
-          base: draft.base,
-        },
-      ],
-      content: diffView(rule ? asText(saved) : "", asText(definition)),
+      edits: [edit()],
+      content: await reviewOf(rule && saved, edit()),
       done() {
         draft.discard();
         reopen(href("rules", ruleId()));
@@ -182,7 +202,7 @@ export async function render({ root, id, query, signal }) {
       }),
   ];
   const names = [
-    field(t("Rule id"), bound(input({ readonly: !!rule }), draft.value, ["name"])),
+    field(t("Rule id"), bound(input({ readonly: !!rule, required: true }), draft.value, ["name"])),
     field(t("Description"), bound(input(), definition, ["description"])),
   ];
   const left = h(
@@ -190,22 +210,22 @@ export async function render({ root, id, query, signal }) {
     { class: "stack" },
     card("SQL", tools, editor.element),
     card(t("Actions"), actions.addButton, actions.element),
-    card(
-      "",
-      null,
-      padded(h("div", { class: "fields" }, names), session.isAdministrator && fold(t("YAML and curl"), exports)),
-    ),
+    card("", null, padded(h("div", { class: "fields" }, names), exports.element)),
+    optionsCard(forms.rule, definition),
   );
+  const problems = problemReporter(left, { check: (run) => problemsOf(edit(), run), signal });
+  problems.element.className = "page-problems";
   onEdit(left, update);
   const { notice: restored, button: discard } = draftControls(draft);
   replace(
     root,
+    problems.element,
     pageHeader(rule?.id ?? t("New rule"), {
       parent: [t("Rules"), href("rules")],
       actions: [
         rule && savedControls(rule, isEditable),
-        session.isAdministrator && [button(t("Copy as YAML with test"), copyYAML), discard],
-        isEditable && guardedSave(button(t("Save"), save, { class: "primary" }), signal),
+        session.isAdministrator && [button(t("Copy as YAML with test"), copyChecked), discard],
+        isEditable && guardedSave(button(t("Save"), () => problems.attempt(save), { class: "primary" }), signal),
       ],
     }),
     restored,

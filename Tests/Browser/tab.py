@@ -87,8 +87,10 @@ class Tab:
         return self._scope().get_by_role("link", name=self.t(text), exact=True).first
 
     def field(self, label: str) -> Locator:
+        """A generated field is found by its key, which in Chinese has a label in front."""
         name = self.t(label) if label in CHINESE else label
-        return self._scope().get_by_label(name, exact=True).and_(self.page.locator("input, textarea, select"))
+        labelled = self._scope().get_by_label(name, exact=True).and_(self.page.locator("input, textarea, select"))
+        return labelled.or_(self._scope().locator(f"[data-key={json.dumps(label)}]"))
 
     def row(self, text: str) -> Locator:
         return self.rows.filter(has_text=text)

@@ -38,7 +38,10 @@ export function controls(sink, refresh) {
   const isEnabled = sink.enable !== false;
   const filter = sink.topics.find((topic) => !/^\$(events|bridges)\//.test(topic));
   const pause = () => post(`actions/${encodeURIComponent(sink.id)}/${sink.paused ? "resume" : "pause"}`).then(refresh);
-  const retry = () => post(`actions/${encodeURIComponent(sink.id)}/retry`).then(refresh);
+  const retry = () => post(`actions/${encodeURIComponent(sink.id)}/retry`).then(() => {
+    announce(t("Retrying now."));
+    refresh();
+  });
   const isBackingOff = typeof sink.next_attempt_ms === "number" || sink.status === "disconnected";
   const test = async () =>
     openDialog(t("Response"), responseView((await operate("sinks.test", { id: sink.id })).response, true));

@@ -6,11 +6,11 @@ import { draftOf } from "../../core/drafts.js";
 import { t } from "../../core/i18n.js";
 import { indexOfInline, keyOf, listObjects, shortFormSink } from "../../core/objects.js";
 import { href, reopen } from "../../core/router.js";
-import { change, draftControls } from "../../components/changes.js";
-import { withConnectionTest } from "../../components/connection-test.js";
-import { field, form, guardedSave, input, onEdit, select } from "../../components/form.js";
-import { card, padded } from "../../components/layout.js";
-import { bound, schemaFields } from "../../components/schema-form.js";
+import { DRAFT_NAME, change, checkEdits, draftControls } from "../../components/changes.js";
+import { testedFields, withConnectionTest } from "../../components/connection-test.js";
+import { checkedForm, field, guardedSave, input, onEdit, select } from "../../components/form.js";
+import { card, fold, padded } from "../../components/layout.js";
+import { bound, groupFields, schemaFields } from "../../components/schema-form.js";
 import { announce, notice } from "../../components/states.js";
 import { itemFields } from "../rule/action-fields.js";
 
@@ -18,17 +18,21 @@ import { itemFields } from "../rule/action-fields.js";
 
 /**
  * @param {StoredObject} object
- * @param {Draft} draft
+ * @param {Draft & { value: { name?: string } }} draft its value has the name of a new object
  * @param {Child} fields
- * @param {() => { edits: Edit[], name: string, next?: string, content?: Child }} outcome `next` is the page to show
+ * @param {(name: string) => { edits: Edit[], next?: string, content?: Child }} outcome `next` is the page to show
  *   afterwards, and `content` what the user must confirm
  * @param {AbortSignal} signal
  */
 function settingsForm(object, draft, fields, outcome, signal) {
   const isEditable = !object.origin && session.isAdministrator;
   const { notice: restored, button: discard } = draftControls(draft);
-  const save = () => {
-    const { edits, name, next, content } = outcome();
+  const currentName = () => object.name || draft.value.name || DRAFT_NAME;
+  const check = async (/** @type {AbortSignal} */ run) =>
+    (await checkEdits(outcome(currentName()).edits, run)).problems;
+  const submit = () => {
+    const name = currentName();
+    const { edits, next, content } = outcome(name);
     const done = () => {
       draft.discard();
       reopen(next);
@@ -36,8 +40,8 @@ function settingsForm(object, draft, fields, outcome, signal) {
     };
     return change({ title: t("Save {name}", { name }), verb: t("Save"), edits, content, done });
   };
-  const element = form(
-    save,
+  const element = checkedForm(
+    { submit, check, signal },
     h("fieldset", { class: "stack", disabled: !isEditable }, fields),
     h(
       "div",
@@ -70,6 +74,19 @@ function saving(key, definition, base) {
 }
 
 /**
+ * @param {FormKey} key
+ * @param {Definition} definition the archive's
+ * @param {boolean} isTestable a draft cannot use the connectors of files
+ */
+function uploadFold(key, definition, isTestable) {
+  const fields = groupFields(key, definition);
+  const draft = () => ({ key: keyOf("archive", DRAFT_NAME), definition: { upload: definition.upload ?? {} } });
+  const element = fold(t("Upload to S3"), isTestable ? testedFields(fields, draft) : fields);
+  element.open = !!definition.upload;
+  return element;
+}
+
+/**
  * @param {StoredObject} archive
  * @param {Context} context
  */
@@ -80,12 +97,16 @@ export function archiveEditor(archive, { forms, signal }) {
   // With a path, it writes plain files.
   const type = value.definition.path ? "file" : "archive";
   const keys = type === "file" ? [forms.archive[0], ...forms["inline:file"]] : forms.archive;
-  const outcome = () => ({
-    edits: [saving(keyOf("archive", value.name), value.definition, draft.base)],
-    name: value.name,
-    next: archive.name ? undefined : href("actions", shortFormSink("archive", value.name, type)),
+  const outcome = (/** @type {string} */ name) => ({
+    edits: [saving(keyOf("archive", name), value.definition, draft.base)],
+    next: archive.name ? undefined : href("actions", shortFormSink("archive", name, type)),
   });
-  const fields = [nameField(archive, value), schemaFields(keys, value.definition, ["name", "enable"])];
+  const upload = keys.find(({ name }) => name === "upload");
+  const fields = [
+    nameField(archive, value),
+    schemaFields(keys, value.definition, ["name", "enable", "upload"]),
+    upload && uploadFold(upload, value.definition, !archive.origin),
+  ];
   return settingsForm(archive, draft, fields, outcome, signal);
 }
 
@@ -101,7 +122,6 @@ export function inlineEditor(rule, position, { forms, signal }) {
   const actions = items.map((item, place) => (place === index ? draft.value : item));
   const outcome = () => ({
     edits: [saving(keyOf("rule", rule.name), { ...rule.definition, actions }, draft.base)],
-    name: rule.name,
   });
   const { fields } = itemFields(actions, index, { forms, ruleId: rule.name, isEditable: !rule.origin });
   return settingsForm(rule, draft, fields, outcome, signal);
@@ -155,11 +175,14 @@ export async function namedEditor(action, { forms, signal }) {
   const draft = draftOf(action, start);
   const { value } = draft;
 
-  /** @returns {Edit[]} */
-  function connectorEdits() {
+  /**
+   * @param {string} [name] the action's, which a new connector gets too
+   * @returns {Edit[]}
+   */
+  function connectorEdits(name = value.name) {
     const used = connectorOf(value.action);
     if (!connectorKeys || JSON.stringify(used?.definition) === JSON.stringify(value.connector)) return [];
-    const key = keyOf("connector", used?.name ?? value.name, type);
+    const key = keyOf("connector", used?.name ?? name, type);
     return [{ verb: used ? "update" : "create", key, definition: value.connector, revision: value.connectorRevision }];
   }
 
@@ -177,15 +200,12 @@ export async function namedEditor(action, { forms, signal }) {
     );
   }
 
-  const outcome = () => {
-    const definition = connectorKeys
-      ? { ...value.action, connector: value.action.connector ?? value.name }
-      : value.action;
+  const outcome = (/** @type {string} */ name) => {
+    const definition = connectorKeys ? { ...value.action, connector: value.action.connector ?? name } : value.action;
     return {
-      edits: [...connectorEdits(), saving(keyOf("action", value.name, type), definition, draft.base)],
-      name: value.name,
+      edits: [...connectorEdits(name), saving(keyOf("action", name, type), definition, draft.base)],
       content: sharingNotice(),
-      next: action.name ? undefined : href("actions", `${type}:${value.name}`),
+      next: action.name ? undefined : href("actions", `${type}:${name}`),
     };
   };
   const fields = [

@@ -16,10 +16,12 @@ export function triggerField(definition, events, onChange) {
   let mode = isAll ? "all" : stored.length && stored.every((topic) => topics.includes(topic)) ? "events" : "topics";
   const filters = textArea(mode === "topics" ? stored.join("\n") : "", {
     rows: 2,
+    required: true,
+    "data-path": "trigger",
     placeholder: "sensors/+/temperature",
   });
   const boxes = topics.map((value) => h("input", { type: "checkbox", value, checked: stored.includes(value) }));
-  const details = h("div");
+  const details = h("div", { "data-path": "trigger" });
   /** @type {Record<string, Child>} */
   const panels = {
     topics: field(t("Topic filters"), filters, t("One per line. + matches one level, # all further levels.")),

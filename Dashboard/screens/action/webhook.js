@@ -8,13 +8,14 @@ import { keyOf, shortFormSink } from "../../core/objects.js";
 import { href, reopen } from "../../core/router.js";
 import { status } from "../../core/status.js";
 import { debounced } from "../../core/tasks.js";
-import { change, draftControls } from "../../components/changes.js";
-import { codeBlock, copy } from "../../components/code.js";
-import { button, field, form, guardedSave, input, onEdit } from "../../components/form.js";
+import { DRAFT_NAME, change, checkEdits, draftControls } from "../../components/changes.js";
+import { copy } from "../../components/code.js";
+import { exportsFold } from "../../components/exports.js";
+import { button, checkedForm, field, guardedSave, input, onEdit } from "../../components/form.js";
 import { apiCommand, requestView, responseView } from "../../components/http.js";
-import { card, fold, padded } from "../../components/layout.js";
-import { whyNoRow } from "../../components/preview.js";
-import { announce, emptyState, messageOf, notice, problemNotice } from "../../components/states.js";
+import { card, padded } from "../../components/layout.js";
+import { previewProblems, whyNoRow } from "../../components/preview.js";
+import { announce, emptyState, messageOf, notice } from "../../components/states.js";
 import { sampleEditor } from "../rule/sample.js";
 import { triggerField } from "./trigger.js";
 import { optionFields } from "./webhook-options.js";
@@ -89,27 +90,27 @@ async function sendTest(name, definition, preview) {
  * @param {boolean} isNew
  */
 function addressFields(value, isNew) {
-  const name = input({ value: value.name, required: true, oninput: () => (value.name = name.value.trim()) });
+  const name = input({ value: value.name, required: true, "data-path": "name" });
+  name.oninput = () => (value.name = name.value.trim());
   const url = input({
     class: "mono",
     value: value.definition.url,
     required: true,
+    "data-path": "url",
     placeholder: "http://127.0.0.1:5000/",
   });
-  const problem = h("span", { class: "failures" });
   url.oninput = () => {
     const isProposed = isNew && (!value.name || value.name === proposedName(value.definition.url));
     value.definition.url = url.value.trim();
     if (isProposed) name.value = value.name = proposedName(value.definition.url);
+    url.setCustomValidity(isURL(value.definition.url) ? "" : t("The URL must begin with http:// or https://."));
   };
-  /** @returns {boolean} whether the URL can be sent to the node */
-  function checkURL() {
-    const isValid = /^(https?:\/\/.|\$\{)/i.test(url.value.trim());
-    problem.textContent = isValid || !url.value ? "" : t("The URL must begin with http:// or https://.");
-    url.setAttribute("aria-invalid", String(!!problem.textContent));
-    return isValid;
-  }
-  return { fields: [field("URL", url, problem), isNew && field(t("Name"), name)], checkURL };
+  return [field("URL", url), isNew && field(t("Name"), name)];
+}
+
+/** @param {string} text */
+function isURL(text) {
+  return /^(https?:\/\/.|\$\{)/i.test(text);
 }
 
 /**
@@ -123,9 +124,26 @@ export async function webhookEditor(webhook, { forms, signal }) {
   const { value } = draft;
   const { definition } = value;
   const [isNew, isEditable] = [!webhook.name, !webhook.origin];
-  const address = addressFields(value, isNew);
-  const [preview, response, exports] = [1, 2, 3].map(() => h("div", { class: "stack" }));
-  const isComplete = () => address.checkURL() && definition.trigger.length > 0;
+  const [preview, response] = [1, 2].map(() => h("div", { class: "stack" }));
+  const isComplete = () => isURL(definition.url) && definition.trigger.length > 0;
+  /** @returns {Edit} */
+  const edit = (name = value.name) => ({
+    verb: isNew ? "create" : "update",
+    key: keyOf("webhook", name),
+    definition,
+    base: draft.base,
+  });
+  const command = (/** @type {Definition} */ masked) =>
+    apiCommand(isNew ? "POST" : "PUT", isNew ? "webhooks" : `webhooks/${value.name}`, { name: value.name, ...masked });
+  const exports = exportsFold(edit, isEditable && command, signal);
+  /** @type {(run: AbortSignal, name?: string) => Promise<FieldProblem[]>} */
+  const check = async (run, name) => {
+    // A file's webhook may refer to variables and files, which a draft may not.
+    if (!isEditable || !session.isAdministrator) return [];
+    const { problems } = await checkEdits([edit(name)], run);
+    const noTrigger = { path: ["trigger"], code: "", message: t("Choose at least one event.") };
+    return definition.trigger.length ? problems : [noTrigger, ...problems];
+  };
   const loadPreview = (/** @type {AbortSignal} */ run) =>
     /** @type {Promise<Preview>} */ (
       post("preview", { kind: "webhook", name: value.name, definition, context: sample.value() }, run)
@@ -139,13 +157,8 @@ export async function webhookEditor(webhook, { forms, signal }) {
         return patch(preview, emptyState("webhooks", t("The request appears here"), t("Enter a trigger and a URL.")));
       sample.follow();
       const answer = await loadPreview(run);
-      const problems = [...new Set([...answer.problems, ...answer.unrendered.map(({ reason }) => reason)])];
-      patch(preview, problems.map(problemNotice), whyNoRow(answer), answer.requests.map(requestView));
-      const call = apiCommand(isNew ? "POST" : "PUT", isNew ? "webhooks" : `webhooks/${value.name}`, {
-        name: value.name,
-        ...definition,
-      });
-      patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(call));
+      patch(preview, previewProblems(answer), whyNoRow(answer), answer.requests.map(requestView));
+      exports.update(answer.yaml);
     },
     (error) => patch(preview, notice("bad", messageOf(error))),
   );
@@ -153,21 +166,18 @@ export async function webhookEditor(webhook, { forms, signal }) {
     if (isEditable) draft.keep();
     showPreview();
   };
-  const requireComplete = () => {
-    if (!isComplete()) throw new Error(t("Enter a trigger and a URL."));
+  const send = async () => {
     sample.follow();
-  };
-  const test = async () => {
-    requireComplete();
     replace(response, await sendTest(webhook.name, definition, await loadPreview(signal)));
   };
+  // A test needs no name of its own.
+  const test = () => fields.problems.attempt(send, (run) => check(run, webhook.name || DRAFT_NAME));
   const save = async () => {
     if (!isEditable) return copy((await loadPreview(signal)).yaml);
-    requireComplete();
     await change({
       title: t("Save {name}", { name: value.name }),
       verb: t("Save"),
-      edits: [{ verb: isNew ? "create" : "update", key: keyOf("webhook", value.name), definition, base: draft.base }],
+      edits: [edit()],
       done() {
         draft.discard();
         reopen(href("actions", shortFormSink("webhook", value.name)));
@@ -187,10 +197,10 @@ export async function webhookEditor(webhook, { forms, signal }) {
   });
   const { notice: restored, button: discard } = draftControls(draft);
   const submit = h("button", { class: "primary" }, isEditable ? t("Save") : t("Copy as YAML"));
-  const fields = form(
-    save,
+  const fields = checkedForm(
+    { submit: save, check, signal },
     trigger.element,
-    address.fields,
+    addressFields(value, isNew),
     optionFields(definition, forms.webhook, update),
     h(
       "div",
@@ -204,7 +214,7 @@ export async function webhookEditor(webhook, { forms, signal }) {
   const result = padded(
     h("div", { role: "status" }, response),
     preview,
-    session.isAdministrator && fold(t("YAML and curl"), exports),
+    session.isAdministrator && exports.element,
   );
   return [
     restored,

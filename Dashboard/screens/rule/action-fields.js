@@ -26,7 +26,21 @@ function mappingFields(item, key, keys) {
  * @param {{ forms: Forms, ruleId?: string, isEditable: boolean }} options a new rule has no id
  * @returns {{ title: Child, fields: Child }}
  */
-export function itemFields(actions, index, { forms, ruleId = "", isEditable }) {
+export function itemFields(actions, index, options) {
+  const { title, fields } = titleAndFields(actions, index, options);
+  return { title, fields: fields && scoped(`actions.${index}`, fields) };
+}
+
+/**
+ * @param {string} scope the keys in front of the fields' paths
+ * @param {Child} fields
+ */
+function scoped(scope, fields) {
+  return h("div", { class: "stack tight", "data-scope": scope }, fields);
+}
+
+/** @type {typeof itemFields} */
+function titleAndFields(actions, index, { forms, ruleId = "", isEditable }) {
   const item = actions[index];
   const reference = referenceOf(item);
   if (typeof item === "string" || reference) {
@@ -43,13 +57,11 @@ export function itemFields(actions, index, { forms, ruleId = "", isEditable }) {
     const draft = () => ({ key: keyOf("rule", ruleId), definition: { actions }, index });
     // A file's rule refers to variables and files, which a draft may not.
     const server = isEditable ? withConnectionTest(inline.type, fields, draft) : fields;
-    return { title: typeTitle(inline.type), fields: [server, condition(item)] };
+    return { title: typeTitle(inline.type), fields: [scoped(inline.key, server), condition(item)] };
   }
   if (item.function === "republish" || "republish" in item) {
-    return {
-      title: t("Republish"),
-      fields: [mappingFields(item, item.function ? "args" : "republish", forms.republish), condition(item)],
-    };
+    const key = item.function ? "args" : "republish";
+    return { title: t("Republish"), fields: [scoped(key, mappingFields(item, key, forms.republish)), condition(item)] };
   }
   return { title: t("Console"), fields: h("p", { class: "muted" }, t("Prints each row on the node.")) };
 }

@@ -1,0 +1,110 @@
+// The control for each kind of declared key, and how its text becomes a value.
+
+import { indentJSON } from "../core/format.js";
+import { t } from "../core/i18n.js";
+import { input, passwordInput, select, textArea } from "./form.js";
+
+/** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
+
+const lines = (/** @type {string} */ text) =>
+  text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean);
+const asJSON = (/** @type {unknown} */ value) =>
+  typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
+
+/**
+ * An item of a list is one line. One that a line cannot hold as it is becomes a JSON string.
+ * @param {unknown} item
+ */
+function lineOf(item) {
+  const text = String(item);
+  return !text || /^[\s"]|\s$|[\n\r]/.test(text) ? JSON.stringify(text) : text;
+}
+
+/** @param {string} line */
+function itemOf(line) {
+  return /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u.test(line) ? JSON.parse(line) : line;
+}
+
+/** @type {Record<string, Codec>} by a key's kind */
+export const CODECS = {
+  text: { read: asJSON, write: (text) => text.trim() },
+  verbatim: { read: asJSON, write: String },
+  choice: { read: String, write: String },
+  number: { read: String, write: (text) => (/^-?\d{1,15}(\.\d+)?$/.test(text.trim()) ? Number(text) : text.trim()) },
+  boolean: { read: String, write: (text) => text && text === "true" },
+  list: {
+    read: (items) => [items].flat().map(lineOf).join("\n"),
+    write: (text) => text.trim() && lines(text).map(itemOf),
+  },
+  map: {
+    read: (map) =>
+      Object.entries(map)
+        .map(([name, value]) => `${name}: ${value}`)
+        .join("\n"),
+    write: (text) =>
+      text.trim() &&
+      Object.fromEntries(
+        lines(text).map((line) => {
+          const [name, ...value] = line.split(":");
+          return [name.trim(), value.join(":").trim()];
+        }),
+      ),
+  },
+  // As a mapping, a body's values are escaped and keep their types.
+  any: {
+    read: asJSON,
+    write: (text) => (/^[{[]/.test(indentJSON(text) ?? "") && !/\d{16}/.test(text) ? JSON.parse(text) : text),
+  },
+};
+
+/**
+ * Typing replaces the mask of a stored secret, since a part of a mask means nothing.
+ * @param {import("../core/dom.js").Attributes} attributes
+ */
+function secretInput(attributes) {
+  const control = passwordInput(attributes);
+  control.onfocus = control.onclick = () => control.value === "******" && control.select();
+  return control;
+}
+
+/**
+ * It starts with the prefix, and puts it back in front of a relative path.
+ * @param {string} prefix
+ * @returns {[HTMLInputElement, Codec]}
+ */
+function prefixedInput(prefix) {
+  const complete = (/** @type {string} */ text) =>
+    text.startsWith(prefix) || text.startsWith("/") ? text : prefix + text;
+  const control = input({ class: "mono", value: prefix });
+  control.onchange = () => (control.value = complete(control.value.trim()));
+  control.onfocus = () => control.value === prefix && control.setSelectionRange(prefix.length, prefix.length);
+  return [control, { read: String, write: (text) => (prefix.startsWith(text.trim()) ? "" : complete(text.trim())) }];
+}
+
+/**
+ * @param {FormKey} key
+ * @param {unknown} value
+ * @returns {[import("./form.js").Control, Codec]}
+ */
+export function controlFor(key, value) {
+  const { kind, choices = ["true", "false"], default: preset = "", required, secret, multiline } = key;
+  const attributes = { class: "mono", placeholder: preset };
+  if (kind === "boolean" || kind === "choice") {
+    // A stored value may be spelled otherwise, or be a reference.
+    const words = [...new Set([...choices, ...(value == null ? [] : [String(value)])])];
+    const unset = preset ? t("Default: {value}", { value: preset }) : required ? t("Choose") : t("Default");
+    return [select([["", unset], ...words.map((word) => [word, word])], null), CODECS[kind]];
+  }
+  if (secret) return [secretInput(attributes), CODECS.verbatim];
+  if (key.prefix && String(value ?? key.prefix).startsWith(key.prefix)) return prefixedInput(key.prefix);
+  const rows = multiline ? 4 : 2;
+  if (kind === "list") return [textArea("", { rows, placeholder: t("One per line") }), CODECS.list];
+  if (kind === "map") return [textArea("", { rows: 2, placeholder: t("name: value, one per line") }), CODECS.map];
+  if (kind === "any" || kind === "group" || (value && typeof value === "object"))
+    return [textArea("", { rows: 2 }), CODECS.any];
+  if (multiline) return [textArea("", { rows, placeholder: preset }), CODECS.verbatim];
+  return [input(attributes), CODECS[kind]];
+}

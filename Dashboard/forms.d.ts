@@ -1,0 +1,28 @@
+// The problems of forms.
+
+interface FieldProblem {
+  /** The keys from the definition's root. */
+  path: string[];
+  /** Empty if the dashboard has written the message. */
+  code: string;
+  message: string;
+  hint?: string;
+  /** What the key takes, in English. */
+  expected?: string;
+  placeholder?: string;
+  /** Of the object that has the problem. */
+  kind?: string;
+  name?: string;
+  /** The dashboard's: the name of that object, if the form does not edit it. */
+  subject?: string;
+  /** The dashboard's: its place, instead of a path. */
+  control?: HTMLElement;
+  /** The dashboard's: its control shows the words itself. */
+  isShown?: boolean;
+}
+interface FormKey {
+  /** In the user's language; without it, a translation or the key is shown. */
+  label?: string;
+  /** How a value must begin. */
+  prefix?: string;
+}

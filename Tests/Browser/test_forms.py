@@ -1,0 +1,266 @@
+"""The errors, translations, secrets and stateful options of the forms."""
+
+import contextlib
+import json
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from scene import add_webhook, publish
+from support import s3
+from support.api import MASK, brokers, serve
+from support.broker import free_port, run_sluice
+from support.mqtt import unique
+from support.waiting import wait_for
+from tab import LANGUAGES
+
+SECRET = "hunter2-hunter2"
+REQUIRED = "This field is required."
+INTERNAL = re.compile(r"KEY\d|~\d|<api|_WH_D|_AR_D|connectors\.\w+\.")
+DESCRIBE = """async (problems) => {
+    const { describeProblem } = await import("./components/problem-texts.js");
+    return problems.map(describeProblem);
+}"""
+
+
+@pytest.fixture(scope="module")
+def node():
+    with brokers() as start:
+        yield serve(start)
+
+
+def has_error(tab, label: str, text: str) -> None:
+    control = tab.field(label)
+    expect(control).to_be_visible()
+    expect(control).to_have_attribute("aria-invalid", "true")
+    expect(control).to_have_accessible_description(re.compile("^" + re.escape(text)))
+
+
+def marked(tab):
+    return tab.main.locator("[aria-invalid], .field-error, .notice.bad")
+
+
+def declared(keys: list[dict], path=()):
+    for key in keys:
+        yield (*path, key["name"]), key
+        yield from declared(key.get("fields", []), (*path, key["name"]))
+
+
+def check(node, kind: str, definition: dict, type="") -> list[dict]:
+    edit = {"verb": "create", "key": {"kind": kind, "type": type, "name": "draft"}, "definition": definition}
+    return node.api.post("operations/objects.check", [edit])["problems"]
+
+
+def test_every_declared_key_has_chinese_texts_and_errors(node, open_tab):
+    tab = open_tab(node, "zh-CN")
+    tab.go("new-archive")
+    forms = node.api.get("rule_forms")
+    texts = tab.page.evaluate("async () => (await import('./locales/zh-fields.js')).default")
+    assert {f"{key['name']}: {key['doc']}" for keys in forms.values() for _, key in declared(keys)} == texts.keys()
+
+    def mistyped(keys):
+        return {key["name"]: mistyped(key["fields"]) if "fields" in key else [[[]]] for key in keys}
+
+    problems = []
+    for form, keys in forms.items():
+        kind, _, type = form.partition(":")
+        if kind in ("rule", "action", "connector", "source"):
+            found = [problem for problem in check(node, kind, mistyped(keys), type) if "expected" in problem]
+            places = {tuple(key for key in problem["path"] if key != "0") for problem in found}
+            leaves = {path for path, key in declared(keys) if "fields" not in key}
+            assert places <= leaves, form
+            assert {path for path, key in declared(keys) if key["kind"] in ("number", "choice")} <= places, form
+            problems += found
+    words = tab.page.evaluate(DESCRIBE, problems)
+    assert [each["detail"] for each in words if "detail" in each] == []
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_errors_stand_beside_their_fields_and_only_after_input(node, open_tab, language):
+    name, tab = unique("db"), open_tab(node, language)
+    duration = {"en": "Enter a duration such as 500ms", "zh-CN": "请输入带单位的时长"}[language]
+    tab.go("new-action", type="pgsql")
+    expect(marked(tab)).to_have_count(0)
+    if language != "en":
+        expect(tab.field("server")).to_have_accessible_name("服务器地址 server")
+    tab.field("server").fill("a b")
+    has_error(tab, "server", {"en": "Enter a host or host:port", "zh-CN": "请输入一个或多个"}[language])
+    expect(tab.main.locator(".field-error")).to_have_count(1)
+
+    tab.allow_status(400)
+    tab.field("server").fill(f"127.0.0.1:{free_port()}")
+    tab.click("Test connection")
+    has_error(tab, "database", tab.t(REQUIRED))
+    expect(tab.field("database")).to_be_focused()
+    tab.click("Save")
+    expect(tab.field("Name")).to_be_focused()
+    for label in ("Name", "database", "username", "parameters.sql"):
+        has_error(tab, label, tab.t(REQUIRED))
+    assert not INTERNAL.search(tab.main.inner_text())
+
+    tab.fill({"Name": name, "database": "iot", "username": "sluice", "parameters.sql": "SELECT 1"})
+    tab.click("Test connection")
+    tab.shows("The connection failed.")
+    folds = "(open) => document.querySelectorAll('details').forEach((fold) => (fold.open = open))"
+    tab.page.evaluate(folds, True)
+    tab.field("retry.max").fill("soon")
+    tab.page.evaluate(folds, False)
+    tab.click("Save")
+    has_error(tab, "retry.max", duration)
+    expect(tab.field("retry.max")).to_be_focused()
+    tab.field("retry.max").fill("5s")
+    tab.click("Save")
+    expect(tab.page.locator("h1")).to_have_text(name)
+
+    tab.go("new-action", type="pgsql")
+    tab.field("Name").fill(name)
+    has_error(tab, "Name", tab.t("This name is already in use."))
+
+
+def test_an_error_finds_its_action_and_the_rest_stands_above_the_button(node, open_tab):
+    tab = open_tab(node, "zh-CN")
+    tab.go("new-rule")
+    for kind in ("Redis", "Redis"):
+        tab.open_dialog("Add an action")
+        with tab.page.expect_response("**/objects.check"):
+            tab.dialog.get_by_role("button", name=kind).click()
+    tab.shows("The preview leaves out settings that are incomplete or invalid.")
+    expect(marked(tab)).to_have_count(0)
+    first, second = (tab.main.locator(".action-list > div").nth(index) for index in (0, 1))
+    for item, command in ((first, "SET\na\nb"), (second, "SET\n${a b}\nb")):
+        item.locator("[data-key=server]").fill("127.0.0.1:9")
+        item.locator("[data-key=command_template]").fill(command)
+    expect(second.locator(".field-error")).to_contain_text("不是有效的占位符")
+    expect(first.locator(".field-error")).to_have_count(0)
+
+    # The action is deleted while its form is open.
+    node.api.post("connectors", {"type": "mqtt", "name": "hub", "server": "127.0.0.1:9"}, 201)
+    node.api.post("actions", {"type": "mqtt", "name": "up", "connector": "hub", "parameters": {"topic": "t"}}, 201)
+    tab.go("actions", "mqtt:up", tab="settings")
+    node.api.delete("actions/mqtt:up")
+    tab.allow_status(404)
+    tab.click("Save")
+    expect(tab.main.locator("form > div:nth-last-child(2) > .notice.bad")).to_be_visible()
+
+
+def test_secrets_stay_hidden_and_options_stay_set(node, open_tab, receiver, tmp_path):
+    name, tab = unique("guard"), open_tab(node)
+    node.api.post("connectors", {"type": "http", "name": name, "url": receiver.url, "auth": {"bearer": SECRET}}, 201)
+    node.api.post("actions", {"type": "http", "name": name, "connector": name, "parameters": {}}, 201)
+    hook = {"webhook": {"url": receiver.url, "auth": {"bearer": SECRET}}, "on_error": "log"}
+    redis = {"redis": {"server": "127.0.0.1:9", "password": "old-password", "command_template": ["SET", "a", "b"]}}
+    unshown = {"name": "Guard", "x-owner": "ops", "metadata": {"team": "a"}}
+    sql = f'SELECT clientid, payload.temp AS temp FROM "{name}" WHERE payload.temp > 90'
+    rule = {"sql": sql, "actions": [hook, redis, f"http:{name}"], "on_change": ["temp"], "max_hops": 3, **unshown}
+    key = {"kind": "rule", "type": "", "name": name}
+    node.api.post("operations/objects.edit", [{"verb": "create", "key": key, "definition": rule}])
+
+    tab.go("rules", name)
+    expect(tab.field("on_change.fields")).to_have_value("temp")
+    tab.field("server").fill("127.0.0.1:10")
+    tab.click("Save")
+    again = "Enter the secret again. A stored one is sent only to the server that it was entered for."
+    has_error(tab, "password", again)
+    tab.field("password").fill(SECRET)
+    tab.unfold("Suppress repeats")
+    tab.fill({"suppress.key": "${clientid}", "on_change.deadband": "2%"})
+    tab.click("Save")
+    has_error(tab, "suppress.for", REQUIRED)
+    tab.fill({"suppress.for": "10m", "Payload": "not JSON"})
+    tab.unfold("YAML and curl")
+    tab.shows("Put the secrets in place of their masks.")
+    tab.click("Copy as YAML with test")
+    copied = tab.copied()
+    assert "- redis:\n" in copied and "output:" in copied and "error:" not in copied.replace("on_error:", "")
+    (tmp_path / "copied.yaml").write_text(copied)
+    assert "1 passed, 0 failed" in run_sluice("rules", "test", str(tmp_path)).stdout
+    tab.open_dialog("Save")
+    expect(tab.dialog.locator("ins", has_text="password")).to_contain_text(f"{MASK} (new)")
+    expect(tab.dialog.locator("ins", has_text='"for": "10m"')).to_have_count(1)
+    expect(tab.dialog.locator("ins, del").filter(has_text="bearer")).to_have_count(0)
+    assert SECRET not in copied + tab.page.content()
+    tab.confirm("Save")
+    tab.announces("Saved.")
+    tab.open_dialog("History")
+    assert SECRET not in tab.page.content() + json.dumps(node.api.get("audit"))
+
+    stored = node.api.post("operations/objects.show", key)["definition"]
+    assert stored["suppress"] == {"key": "${clientid}", "for": "10m"}
+    assert stored["on_change"] == {"fields": ["temp"], "deadband": "2%"}
+    assert (stored["name"], stored["x-owner"], stored["metadata"]["team"]) == ("Guard", "ops", "a")
+    assert (stored["max_hops"], stored["actions"][0]["on_error"]) == (3, "log")
+    publish(node, name, ['{"temp": 95}'])
+    wait_for(lambda: len(receiver.seen) == 2)
+    assert {request.headers["Authorization"] for request in receiver.seen} == {f"Bearer {SECRET}"}
+
+
+def test_an_alert_on_silence_is_written_to_a_file(node, open_tab):
+    name, tab = unique("quiet"), open_tab(node)
+    tab.go("new-rule")
+    tab.fill({"SQL": "SELECT clientid FROM", "Rule id": name})
+    tab.click("Save")
+    expect(tab.field("SQL")).to_be_focused()
+    expect(tab.field("SQL")).to_have_attribute("aria-invalid", "true")
+    tab.field("SQL").fill(f'SELECT clientid FROM "{name}"')
+    tab.unfold("Alert on silence")
+    tab.field("silent.for").fill("100ms")
+    tab.open_dialog("Add an action")
+    tab.confirm("File")
+    expect(tab.field("path")).to_have_value("files/")
+    tab.field("path").fill("alerts.jsonl")
+    tab.submit("Save", {})
+    expect(tab.page.locator("h1")).to_have_text(name)
+    expect(tab.field("path")).to_have_value("files/alerts.jsonl")
+    publish(node, name, ["{}"], "pump")
+    alerts = node.folder / "data/files/alerts.jsonl"
+    wait_for(lambda: alerts.exists() and '"alert":"firing"' in alerts.read_text())
+
+
+def test_an_archive_tests_its_bucket(node, open_tab):
+    with contextlib.closing(s3.SmallS3()) as store:
+        login = {"access_key_id": s3.KEY_ID, "secret_access_key": s3.SECRET, "region": s3.REGION}
+        node.api.post("connectors", {"type": "s3", "name": "s3", "host": "127.0.0.1", "port": store.port, **login}, 201)
+        tab = open_tab(node)
+        tab.allow_status(400)
+        tab.go("new-archive")
+        tab.unfold("Upload to S3")
+        tab.click("Test connection")
+        has_error(tab, "upload.bucket", REQUIRED)
+        tab.fill({"upload.connector": "s3", "upload.bucket": "another"})
+        tab.click("Test connection")
+        expect(tab.main.locator(".notice.bad")).to_contain_text("NoSuchBucket")
+        tab.field("upload.bucket").fill(s3.BUCKET)
+        tab.click("Test connection")
+        tab.shows("The connection works. No row was sent.")
+        assert store.objects() == {}
+
+
+def test_retry_now_works_from_every_node(nodes, open_tab, receiver):
+    name = unique("waiting")
+    add_webhook(nodes, name, receiver.url)
+    for done, node in enumerate(nodes):
+        receiver.fault = lambda *_: (503, {"Retry-After": "3000"})
+        publish(nodes[0], f"{name}/a", ["{}"])
+        tab = open_tab(node, role=None if done else "administrator")
+        tab.go("actions", name)
+        if done:
+            tab.sign_in()
+        expect(tab.button("Retry now")).to_be_visible()
+        expect(tab.main.locator(".page-header [data-health]")).not_to_have_attribute("data-health", "healthy")
+        receiver.fault = lambda *_: None
+        tab.click("Retry now")
+        wait_for(lambda done=done: len(receiver.accepted) == done + 1)
+        tab.page.close()
+
+
+def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab, receiver):
+    name = unique("refused")
+    receiver.fault = lambda *_: 400
+    add_webhook([node], name, receiver.url)
+    publish(node, f"{name}/a", ["{}"] * 5)
+    tab = open_tab(node)
+    tab.go("actions", name)
+    expect(tab.figure("Failed")).to_have_text("5")
+    expect(tab.main.locator(".page-header [data-health]")).to_have_text("Failing")
+    expect(tab.main.locator(".notice.bad").first).to_contain_text("Every row is refused")
