@@ -15,7 +15,4 @@ package enum Curl {
     /// Whether HTTP/2 is used without being asked for. Debian 12's 7.88 reports early responses as failures, and cannot
     /// reuse a cleartext HTTP/2 connection.
     package static let hasReliableHTTP2 = sluice_curl_version().pointee.version_num >= 0x08_0A_00
-
-    /// The file with the system's certificate authorities, if libcurl was built with one.
-    static let systemAuthorities = sluice_curl_version().pointee.cainfo.map { String(cString: $0) }
 }

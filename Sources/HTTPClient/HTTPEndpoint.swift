@@ -1,3 +1,4 @@
+import Buffers
 import CCurl
 import Glibc
 
@@ -26,9 +27,12 @@ package struct ClientTLS: Sendable, Hashable {
         }
     }
 
+    var usesSystemAuthorities: Bool { verifies && caFile == nil }
+
     /// Changes when one of the files is replaced or rewritten.
     var fileVersions: [Int] {
-        [caFile ?? Curl.systemAuthorities, certificateFile, keyFile].flatMap { file -> [Int] in
+        [usesSystemAuthorities ? try? SystemAuthorities.file() : caFile, certificateFile, keyFile].flatMap {
+            file -> [Int] in
             var status = stat()
             guard let file, stat(file, &status) == 0 else { return [0] }
             return [
@@ -74,7 +78,7 @@ package struct HTTPEndpoint: Sendable, Hashable {
         sluice_curl_set_long(easy, CURLOPT_SSL_VERIFYHOST, tls.verifies ? 2 : 0)
         sluice_curl_set_long(easy, CURLOPT_SSLVERSION, Int(CURL_SSLVERSION_TLSv1_2))
         // libcurl caches parsed authorities only if they come from a file alone, without a directory.
-        if let file = tls.caFile ?? Curl.systemAuthorities { sluice_curl_set_authorities(easy, file) }
+        if let file = tls.caFile { sluice_curl_set_authorities(easy, file) }
         if let file = tls.certificateFile { sluice_curl_set_string(easy, CURLOPT_SSLCERT, file) }
         if let file = tls.keyFile { sluice_curl_set_string(easy, CURLOPT_SSLKEY, file) }
     }

@@ -54,6 +54,8 @@ package final class HTTPTransfer {
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     /// Set while a request runs.
     private var pool: ConnectionPool?
+    /// What libcurl was last told to trust; nil unless it is to trust the system's authorities.
+    private var systemAuthorities: Result<String, SystemAuthorities.Failure>?
     private var wasAddressRefused = false
     private var wasRestarted = false
     /// Whether the loop's ``UploadMonitor`` times the running request.
@@ -136,8 +138,18 @@ package final class HTTPTransfer {
         // libcurl 7.88 would sign the empty `Expect:`, which it does not send.
         sluice_curl_set_list(easy, CURLOPT_HTTPHEADER, headers.list(suppressesExpect: options.awsSigning == nil))
         sluice_curl_set_long(easy, CURLOPT_TIMEOUT_MS, timeout.map(Self.milliseconds) ?? 0)
+        if connector.endpoint.isSecure, connector.endpoint.tls.usesSystemAuthorities { trustSystemAuthorities() }
         guard let pool = connector.currentPool(), pool.add(easy) else { throw .outOfMemory }
         self.pool = pool
+    }
+
+    /// For each request, since they may be installed while the node runs.
+    private func trustSystemAuthorities() {
+        let found = Result(catching: SystemAuthorities.file)
+        guard found != systemAuthorities else { return }
+        systemAuthorities = found
+        // Without a file, libcurl would trust the one that it was built with.
+        sluice_curl_set_authorities(easy, (try? found.get()) ?? "/nonexistent")
     }
 
     static func owner(of easy: UnsafeMutableRawPointer) -> HTTPTransfer? {
@@ -224,6 +236,9 @@ package final class HTTPTransfer {
             if !detail.isEmpty { reason += ": \(detail)" }
         case _ where cause == .closedAfterHandshake: reason = "the server closed the connection after the TLS handshake"
         default: break
+        }
+        if code == CURLE_SSL_CACERT_BADFILE, case .failure(let problem) = systemAuthorities {
+            reason = problem.description
         }
         // Newer versions of libcurl report a key that cannot be used as a bad argument.
         if code == CURLE_BAD_FUNCTION_ARGUMENT, detail.contains("private key") {

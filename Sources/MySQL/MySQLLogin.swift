@@ -1,3 +1,4 @@
+import Buffers
 import CMariaDB
 import ConfigSchema
 import Glibc
@@ -13,7 +14,6 @@ struct MySQLLogin {
         case skipped(MySQLError)
     }
 
-    private static let systemCAs = "/etc/ssl/certs/ca-certificates.crt"
     /// Of one row of a result.
     private static let maxIncomingBytes = 64 << 20
     /// Connector/C 3.4 verifies nothing if this is set.
@@ -111,9 +111,14 @@ struct MySQLLogin {
         // An encrypted key must fail instead of asking on the terminal.
         try set(MARIADB_OPT_TLS_PASSPHRASE, "none")
         // Without a file, 3.4 also accepts certificates that no CA has signed.
-        if verifies { try set(MYSQL_OPT_SSL_CA, tls.caCertificateFile ?? Self.systemCAs) }
+        if verifies { try set(MYSQL_OPT_SSL_CA, authoritiesFile()) }
         if let file = tls.certificateFile { try set(MYSQL_OPT_SSL_CERT, file) }
         if let file = tls.keyFile { try set(MYSQL_OPT_SSL_KEY, file) }
+    }
+
+    private func authoritiesFile() throws(MySQLError) -> String {
+        if let file = server.tls.caCertificateFile { return file }
+        do { return try SystemAuthorities.file() } catch { throw MySQLError(.connection, error.description) }
     }
 
     private func set(_ option: mysql_option, number: some FixedWidthInteger) throws(MySQLError) {

@@ -1,3 +1,4 @@
+import Buffers
 import CPostgreSQL
 package import ConfigSchema
 import Glibc
@@ -66,11 +67,17 @@ package struct PostgreSQLServer: Sendable {
     func startConnection(to address: PostgreSQLDialer.Address, needsWritable: Bool) throws(PostgreSQLError)
         -> OpaquePointer
     {
-        let options: [(name: String, value: String)] =
+        var options: [(name: String, value: String)] =
             connectionOptions + [
                 ("host", address.server.host), ("hostaddr", address.ip), ("port", "\(address.server.port)"),
                 ("target_session_attrs", needsWritable ? "read-write" : "any"),
             ]
+        if tls.isEnabled, tls.verifies, tls.caCertificateFile == nil {
+            // Of two values for a keyword, the later one counts.
+            do { options.append(("sslrootcert", try SystemAuthorities.file())) } catch {
+                throw PostgreSQLError(.connection, error.description)
+            }
+        }
         let started = withCStrings(options.map { Array($0.name.utf8) }) { names in
             withCStrings(options.map { Array($0.value.utf8) }) { PQconnectStartParams(names, $0, 0) }
         }
@@ -89,7 +96,7 @@ package struct PostgreSQLServer: Sendable {
             ("password", password?.revealed ?? ""), ("passfile", noFile), ("application_name", "sluice"),
             ("client_encoding", "UTF8"), ("gssencmode", "disable"),
             ("sslmode", verifies ? "verify-full" : tls.isEnabled ? "require" : "disable"),
-            ("sslrootcert", verifies ? tls.caCertificateFile ?? "/etc/ssl/certs/ca-certificates.crt" : noFile),
+            ("sslrootcert", verifies ? tls.caCertificateFile ?? noFile : noFile),
             ("sslcert", tls.certificateFile ?? noFile), ("sslkey", tls.keyFile ?? noFile),
             // An encrypted key must fail instead of asking on the terminal.
             ("sslpassword", "none"),

@@ -1,3 +1,4 @@
+import Buffers
 import CSSL
 
 /// An `SSL_CTX`: the identity, the trusted authorities and the options that its sessions share.
@@ -85,7 +86,9 @@ package final class TLSContext: @unchecked Sendable {
         switch settings.trust {
         case .unverified: return
         case .system:
-            guard SSL_CTX_set_default_verify_paths(pointer) == 1 else {
+            let file: String
+            do { file = try SystemAuthorities.file() } catch { throw TLSError(error.description) }
+            guard SSL_CTX_load_verify_file(pointer, file) == 1 else {
                 throw .fromLibrary("the system's certificate authorities cannot be used")
             }
         case .roots(let authorities):

@@ -74,6 +74,7 @@ final class KafkaProducer {
     private let id = OutputBuffer(capacity: 32)
 
     init(_ settings: KafkaSettings, isIdempotent: Bool) throws(SinkFailure) {
+        let properties = try settings.properties(isIdempotent: isIdempotent)
         let signal = try EventSignal()
         let connections = KafkaConnections(expectsAnswers: settings.expectsAnswers)
         let configuration = rd_kafka_conf_new()
@@ -82,7 +83,7 @@ final class KafkaProducer {
             rd_kafka_conf_destroy(configuration)
             return SinkFailure(Self.string(text))
         }
-        for (name, value) in settings.properties(isIdempotent: isIdempotent) {
+        for (name, value) in properties {
             guard rd_kafka_conf_set(configuration, name, value, &text, 512) == RD_KAFKA_CONF_OK else { throw failure() }
         }
         rd_kafka_conf_set_events(configuration, RD_KAFKA_EVENT_DR | RD_KAFKA_EVENT_ERROR)

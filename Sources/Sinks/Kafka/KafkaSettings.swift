@@ -1,4 +1,6 @@
+import Buffers
 import ConfigSchema
+import RowQueue
 
 /// An action's settings as librdkafka's properties.
 struct KafkaSettings: Sendable {
@@ -16,6 +18,7 @@ struct KafkaSettings: Sendable {
     let maxBatchBytes: Int
     /// They hold the password.
     private var properties: [String: String]
+    private var usesSystemAuthorities = false
 
     init(_ action: SinkConfiguration, hasOneTopic: Bool) {
         let (connector, parameters) = (action.requiredConnector, action.values[Action.parameters])
@@ -54,9 +57,15 @@ struct KafkaSettings: Sendable {
         addSecurity(connector)
     }
 
-    func properties(isIdempotent: Bool) -> [String: String] {
+    func properties(isIdempotent: Bool) throws(SinkFailure) -> [String: String] {
+        var properties = properties
+        if usesSystemAuthorities {
+            do { properties["ssl.ca.location"] = try SystemAuthorities.file() } catch {
+                throw SinkFailure(error.description)
+            }
+        }
         // The library reports a broker's error only after its own retries, which can store records twice without an id.
-        properties.merging(["enable.idempotence": "\(isIdempotent)", "retries": isIdempotent ? "2" : "0"]) { $1 }
+        return properties.merging(["enable.idempotence": "\(isIdempotent)", "retries": isIdempotent ? "2" : "0"]) { $1 }
     }
 
     private static func milliseconds(_ time: Duration) -> String { "\(Int(time / .milliseconds(1)))" }
@@ -74,6 +83,7 @@ struct KafkaSettings: Sendable {
         properties["enable.ssl.certificate.verification"] = "\(tls.verifies)"
         properties["ssl.endpoint.identification.algorithm"] = tls.verifies ? "https" : "none"
         properties["ssl.ca.location"] = tls.caCertificateFile
+        usesSystemAuthorities = tls.verifies && tls.caCertificateFile == nil
         properties["ssl.certificate.location"] = tls.certificateFile
         properties["ssl.key.location"] = tls.keyFile
     }
