@@ -188,7 +188,7 @@ enum TimeZoneOffset {
             function: function,
             reason:
                 "an offset must be like '+08:00', '-0330', 'Z', 'local', a number of seconds, or a time zone such as "
-                + "'Europe/Berlin'")
+                + "'Europe/Berlin'" + (zones.databaseProblem.map { "; \($0)" } ?? ""))
     }
 
     /// Of the process's time zone.

@@ -1,16 +1,19 @@
+internal import Buffers
 internal import Glibc
 
 /// The time zones of the system by their IANA names, read once each.
 ///
 /// Belongs to one evaluation context and its thread.
 final class TimeZones {
-    private static let folder = "/usr/share/zoneinfo/"
+    private static let folder = TimeZoneDatabase.folder + "/"
     /// Names that there are not are kept too; one more forgets all.
     private static let limit = 1024
     /// In bytes; the largest file of tzdata has 4 KiB.
     private static let fileLimit = 256 * 1024
 
     private var zones: [String: TimeZoneFile?] = [:]
+
+    private(set) lazy var databaseProblem = TimeZoneDatabase.problem
 
     /// - Returns: nil when there is no zone of that name, which is case-sensitive.
     func zone(named name: String) -> TimeZoneFile? {

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import RuleEngine
 
@@ -8,6 +9,9 @@ enum StatefulFields {
     enum Missing: String, Sendable, CaseIterable { case ignore, cancel }
 
     private static let year = Duration.seconds(366 * 86_400)
+    private static let zoneExpectation =
+        TimeZoneDatabase.problem.map { "an offset such as +08:00 (\($0))" }
+        ?? "a time zone such as Europe/Berlin, or an offset such as +08:00"
 
     static let grace = Field(
         "grace", .duration(.zero...year), default: .seconds(2), hotReload: true,
@@ -17,10 +21,8 @@ enum StatefulFields {
         doc: "An expression for a message's time in milliseconds since 1970; defaults to its arrival time.")
     static let timezone = Field(
         "timezone",
-        FieldType<NamedTimeZone>.scalar("a time zone such as Europe/Berlin, or an offset such as +08:00", show: \.name)
-        {
-            text, _ in NamedTimeZone(text)
-        }, hotReload: true, doc: "The zone whose hours, days, weeks and months the windows follow; defaults to UTC.")
+        FieldType<NamedTimeZone>.scalar(zoneExpectation, show: \.name) { text, _ in NamedTimeZone(text) },
+        hotReload: true, doc: "The zone whose hours, days, weeks and months the windows follow; defaults to UTC.")
     static let revise = Field(
         "revise", .duration(.seconds(1)...year), hotReload: true,
         doc: "For how long after it has closed a window takes late messages, and gives a revised row. It needs time.")

@@ -17,12 +17,11 @@ struct TimeZoneOption: ParsableArguments {
     func zone() throws(ControlError) -> LocalZone {
         guard let timezone else { return .system }
         if let fixed = LocalZone(offset: timezone) { return fixed }
-        let folder = ProcessInfo.processInfo.environment["TZDIR"] ?? "/usr/share/zoneinfo"
+        let folder = TimeZoneDatabase.folder
         guard FileManager.default.contents(atPath: "\(folder)/\(timezone)")?.starts(with: "TZif".utf8) == true else {
+            let problem = TimeZoneDatabase.problem ?? "\(folder) has no time zone \"\(timezone)\""
             throw ControlError(
-                .invalid,
-                "\(folder) has no time zone \"\(timezone)\"\nNext: give a name such as Asia/Shanghai, or an offset such as +08:00"
-            )
+                .invalid, "\(problem)\nNext: give a name such as Asia/Shanghai, or an offset such as +08:00")
         }
         setenv("TZ", timezone, 1)
         return .system

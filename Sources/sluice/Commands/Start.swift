@@ -1,4 +1,5 @@
 import ArgumentParser
+import Buffers
 import FoundationEssentials
 import Glibc
 import Logging
@@ -34,6 +35,11 @@ struct Start: AsyncParsableCommand {
             LogOutput.standardError.flush()
         }
         let logger = Logger(label: "sluice")
+        if let zone = TimeZoneDatabase.missingLocalZone {
+            logger.warning(
+                "The time zone in TZ was not found, so local times are UTC. Check its name, or install tzdata.",
+                metadata: ["zone": "\(zone)", "folder": "\(TimeZoneDatabase.folder)"])
+        }
         let node = try RunningNode(configuration, file: file, logger: logger)
         try await node.run()
     }
