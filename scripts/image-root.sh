@@ -6,7 +6,6 @@ set -euo pipefail
 binary=$(realpath "$1")
 root=$(realpath -m "$2")
 cd "$(dirname "$0")/.."
-PATH=$PATH:/usr/sbin:/sbin
 
 fail() {
     echo "image: $*" >&2
@@ -20,25 +19,15 @@ ln -s usr/lib "$root/lib"
 ln -s usr/lib64 "$root/lib64"
 scripts/install.sh "$binary" "$root/usr"
 
-# ldd does not list what the binary loads at run time: libjq, OpenSSL's provider of older hash functions, and libmariadb's plugins.
-legacy=$(pkg-config --variable=modulesdir libcrypto)/legacy.so
-jq=$(ldconfig -p | awk '$1 == "libjq.so.1" && !found++ { print $NF }')
-[[ -n $jq ]] || fail "libjq is missing; run: scripts/setup.sh image-root"
-linked=$(ldd "$root/usr/lib/sluice/sluice" && ldd "$jq")
-[[ $linked != *"not found"* ]] || fail "a library is missing: $(grep 'not found' <<<"$linked")"
-mapfile -t libraries < <(sed -nE 's|^\s*(\S+ => )?(/.*) \(0x[0-9a-f]+\)$|\2|p' <<<"$linked" | grep -vF "$root/" | sort -u)
-patterns=()
-for library in "${libraries[@]}" "$jq" "$legacy"; do
-    install -D -m 755 "$library" "$root$library"
-    # dpkg knows a library under /lib or under /usr/lib.
-    patterns+=("*${library#/usr}")
-done
-
-# Logins such as MySQL's caching_sha2_password are plugins. The MySQL client looks for them in this folder beside a carried libmariadb.
-mariadb=$(awk '$1 == "libmariadb.so.3" { print $3 }' <<<"$linked")
-plugins=$(dirname "$mariadb")/libmariadb3/plugin
-[[ -f $plugins/caching_sha2_password.so ]] || fail "libmariadb's plugins are missing; run: apt-get install --reinstall libmariadb3"
-install -D -m 644 -t "$root$(dirname "$mariadb")/mariadb-plugins" "$plugins"/*.so
+files=$(scripts/libraries.sh "$binary")
+while read -r kind _ file; do
+    case $kind in
+    # The MySQL client looks for them in this folder beside a carried libmariadb.
+    plugin) install -D -m 644 -t "$root${file%/libmariadb3/*}/mariadb-plugins" "$file" ;;
+    gconv) install -D -m 644 -t "$root${file%/*}" "$file" packaging/gconv-modules ;;
+    *) install -D -m 755 "$file" "$root$file" ;;
+    esac
+done <<<"$files"
 
 # Not /etc/ssl/certs, which may hold private authorities of this machine.
 awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
@@ -46,7 +35,7 @@ cp -R /usr/share/zoneinfo "$root/usr/share/"
 rm -rf "$root"/usr/share/zoneinfo/{right,posix,localtime}
 
 # Licenses, and the package records that vulnerability scanners read in images without dpkg.
-owners=$(dpkg-query --search "${patterns[@]}" | grep -v '^diversion' | cut -d ' ' -f 1 | sed 's/:$//' | sort -u)
+owners=$(cut -d ' ' -f 2 <<<"$files" | sort -u)
 for package in $owners ca-certificates tzdata; do
     name=${package%:*}
     dpkg-query --status "$package" >"$root/var/lib/dpkg/status.d/$name"
