@@ -104,6 +104,11 @@ package: build ## make a Debian package, .build/sluice_VERSION_ARCH.deb: for mac
 	@scripts/setup.sh install package
 	@scripts/package.sh $(BIN) .build
 
+.PHONY: tarball
+tarball: build ## make .build/sluice-VERSION-linux-x86_64.tar.gz, which runs on any x86-64 Linux
+	@scripts/setup.sh install
+	@scripts/tarball.sh $(BIN) .build
+
 .PHONY: image
 image: build ## make a container image without a container engine, .build/sluice_VERSION_ARCH.oci.tar
 	@scripts/setup.sh install image-root image

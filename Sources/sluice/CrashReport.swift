@@ -20,6 +20,11 @@ enum CrashReport {
         guard !settings.contains("registers=") else { return }
         // Of two values the later one counts.
         setenv(variable, "registers=none,symbolicate=fast" + (settings.isEmpty ? "" : "," + settings), 1)
+        // In the tarball, /proc/self/exe is the loader.
+        if let launcher = getenv("_SLUICE_COMMAND") {
+            execv(launcher, CommandLine.unsafeArgv)
+            return
+        }
         var path = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         // By its name, which lists of processes show.
         guard readlink("/proc/self/exe", &path, Int(PATH_MAX)) > 0 else { return }

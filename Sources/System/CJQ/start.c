@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -41,7 +42,9 @@ int sluice_jq_start_worker(int *socket) {
 
     pid_t process = 0;
     char *arguments[] = {worker_name, NULL};
-    int error = posix_spawn(&process, "/proc/self/exe", &files, &attributes, arguments, environ);
+    // In the tarball, /proc/self/exe is the loader.
+    const char *launcher = getenv("_SLUICE_COMMAND");
+    int error = posix_spawn(&process, launcher ? launcher : "/proc/self/exe", &files, &attributes, arguments, environ);
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&files);
     close(ends[1]);
