@@ -212,7 +212,8 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
-            name: "Setup", dependencies: ["NodeConfig", "ConfigSchema", "Cryptography", "TLS", "CSSL"],
+            name: "Setup",
+            dependencies: ["NodeConfig", "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CSSL"],
             swiftSettings: unoptimised),
         .target(
             name: "Broker",

@@ -1,0 +1,90 @@
+import ConfigSchema
+import Cryptography
+
+/// All that decides a setup's files, apart from its secrets. It is stored as `setup.json` for later runs. [ADR-0058]
+struct SetupPlan: Codable {
+    struct Node: Codable, Equatable {
+        enum Role: String, Codable { case single, core, replicant }
+
+        let number: Int
+        let role: Role
+        let host: SetupHost
+
+        /// Also the name of its folder.
+        var label: String { role == .single ? "sluice" : "\(role == .core ? "n" : "r")\(number)" }
+        var name: String { "\(label)@\(host)" }
+    }
+
+    /// Who has signed the certificate that clients see.
+    enum Issuer: String, Codable {
+        case privateAuthority = "private", givenAuthority = "given", publicAuthority = "public"
+    }
+
+    struct Ports: Codable {
+        let mqtts: Int
+        let wss: Int
+        let dashboard: Int
+        let mqtt: Int
+        /// A node's own ports begin here. They differ from the public ones, so nginx can share a machine with a node.
+        let link: Int
+
+        var nodeMQTT: Int { link + 1 }
+        var nodeWebSocket: Int { link + 2 }
+        var nodeDashboard: Int { link + 3 }
+    }
+
+    /// Tells this setup's installed files from those of another.
+    let id: UInt32
+    /// What clients connect to. Printed commands use the first.
+    var names: [SetupHost]
+    private(set) var nodes: [Node] = []
+    /// The addresses from which nginx connects; empty without nginx.
+    let nginx: [SetupHost]
+    /// Of the public ports; nil for all addresses.
+    let bind: SetupHost?
+    let ports: Ports
+    var issuer = Issuer.privateAuthority
+    let allowsPlainMQTT: Bool
+    let hasService: Bool
+    /// The absolute path of `sluice` on the nodes.
+    let program: String
+
+    var isCluster: Bool { nodes.first?.role != .single }
+    var hasNginx: Bool { !nginx.isEmpty }
+    var cores: [Node] { nodes.filter { $0.role == .core } }
+    var tag: String { String(id, radix: 16) }
+
+    init(_ request: SetupRequest) throws {
+        func port(_ port: SetupPort) -> Int { request.ports[port] ?? port.standard }
+        id = SecureRandom.bytes(count: 4).reduce(0) { $0 << 8 | UInt32($1) }
+        names = try SetupRequest.hosts(request.names)
+        nginx = try SetupRequest.hosts(request.nginx)
+        bind = try request.bind.map { try SetupHost($0) }
+        ports = Ports(
+            mqtts: port(.mqtts), wss: port(.wss), dashboard: port(.dashboard), mqtt: port(.mqtt), link: port(.node))
+        allowsPlainMQTT = request.allowsPlainMQTT
+        hasService = !request.omitsService
+        program = try request.program ?? ThisMachine.program()
+        if try add(request).isEmpty { nodes = [Node(number: 1, role: .single, host: SetupHost.loopback[0])] }
+    }
+
+    /// - Returns: the request's nodes.
+    mutating func add(_ request: SetupRequest) throws -> [Node] {
+        let known = nodes.count
+        for (role, items) in [(Node.Role.core, request.cores), (.replicant, request.replicants)] {
+            for host in try SetupRequest.hosts(items) {
+                // A node that is given by name listens on all addresses, which `localhost` does not ask for.
+                let host = host.description == "localhost" ? SetupHost.loopback[0] : host
+                nodes.append(Node(number: (nodes.map(\.number).max() ?? 0) + 1, role: role, host: host))
+            }
+        }
+        return Array(nodes[known...])
+    }
+
+    /// The addresses whose word about a client's address the node takes. An nginx on the node's own machine may reach it
+    /// over loopback, since `/etc/hosts` often maps the machine's name there.
+    func proxies(of node: Node) -> [SetupHost] {
+        let mayUseLoopback = node.host.address == nil || node.host.isLoopback
+        return nginx + SetupHost.loopback.filter { mayUseLoopback && !nginx.contains($0) }
+    }
+}

@@ -1,0 +1,161 @@
+import Glibc
+import TLS
+
+/// The commands that turn a setup's folder into running servers.
+struct NextSteps {
+    private typealias Step = SetupReport.Step
+
+    private let plan: SetupPlan
+    private let folder: SetupFolder
+    private let sudo = ThisMachine.isRoot ? "" : "sudo "
+
+    init(_ plan: SetupPlan, _ folder: SetupFolder) {
+        self.plan = plan
+        self.folder = folder
+    }
+
+    static func day(_ seconds: Int64) -> Substring { Validity.text(ofSeconds: seconds).prefix(10) }
+
+    func afterCreating(until end: Int64) -> [SetupReport.Step] {
+        [firewall, start(plan.nodes)] + (plan.hasNginx ? [startNginx] : []) + [
+            check, dashboard, connect, keep(until: end),
+        ]
+    }
+
+    func afterAdding(_ nodes: [SetupPlan.Node]) -> [SetupReport.Step] {
+        [firewall, start(nodes)] + (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [check]
+    }
+
+    var afterRenewing: [SetupReport.Step] {
+        guard !plan.hasNginx else { return [reloadNginx("Give nginx the certificate.")] }
+        let commands = plan.nodes.flatMap { node in
+            plan.hasService ? install(node.label, on: node.host) : [sluice("ctl access reload", on: node)]
+        }
+        return [
+            Step(id: "reload", text: "Load the certificate. Clients stay connected." + copyHint, commands: commands)
+        ]
+    }
+
+    // MARK: Steps
+
+    private var firewall: Step {
+        let ports = plan.ports
+        let open =
+            "\(ports.mqtts) (MQTT over TLS), \(ports.wss) (WebSocket), \(ports.dashboard) (dashboard)"
+            + (plan.allowsPlainMQTT ? ", \(ports.mqtt) (MQTT without TLS)" : "")
+        var lines = [
+            "If there is a firewall, open these TCP ports.", "To clients\(plan.hasNginx ? ", on nginx" : ""): \(open)",
+        ]
+        if plan.isCluster { lines.append("Between the nodes: \(ports.link)") }
+        if plan.hasNginx { lines.append("From nginx to the nodes: \(ports.nodeMQTT) to \(ports.nodeDashboard)") }
+        return Step(id: "firewall", text: lines.joined(separator: "\n"))
+    }
+
+    private func start(_ nodes: [SetupPlan.Node]) -> Step {
+        let joining = plan.isCluster ? " Nodes join by themselves once the core nodes are up." : ""
+        guard plan.hasService else {
+            let text = plan.isCluster ? "Start each node in a terminal of its own." : "Start the node."
+            return Step(id: "start", text: text + joining + copyHint, commands: nodes.map { sluice("start", on: $0) })
+        }
+        let text =
+            plan.isCluster
+            ? "Install and start the services.\(joining)\nEach machine needs Sluice at \(plan.program)."
+            : "Install and start the service. For another machine, copy the folder \(folder[nodes[0].label]) there."
+        return Step(id: "start", text: text, commands: nodes.flatMap { install($0.label, on: $0.host) })
+    }
+
+    private var startNginx: Step {
+        let text = "Start nginx. It needs its stream module: apt install nginx libnginx-mod-stream"
+        return Step(id: "nginx", text: text + copyHint, commands: plan.hasService ? installNginx : [nginxInPlace])
+    }
+
+    private func reloadNginx(_ text: String) -> Step {
+        Step(
+            id: "nginx", text: text + " Clients stay connected." + copyHint,
+            commands: plan.hasService ? installNginx : [nginxInPlace + " -s reload"])
+    }
+
+    private var check: Step {
+        let commands = (plan.isCluster ? ["ctl cluster status"] : []) + ["doctor"]
+        let node = plan.nodes.first { ThisMachine.has($0.host) } ?? plan.nodes[0]
+        return Step(
+            id: "check", text: "Check the \(plan.isCluster ? "cluster" : "node").",
+            commands: commands.map { sluice($0, on: node) })
+    }
+
+    private var dashboard: Step {
+        let trust =
+            plan.issuer == .privateAuthority
+            ? "\nThe browser warns until you import \(folder[SetupFiles.clientAuthority]) as a certificate authority."
+            : ""
+        return Step(
+            id: "dashboard", text: "Open \(plan.dashboardURL) and log in as admin.\(trust)\nThe password:",
+            commands: ["cat \(word(SetupFiles.password(of: "admin")))"])
+    }
+
+    private var connect: Step {
+        let (device, application) = (NodeConfigurationText.device, NodeConfigurationText.application)
+        let isPublic = plan.issuer == .publicAuthority
+        let trust = isPublic ? "--tls-use-os-certs" : "--cafile \(word(SetupFiles.clientAuthority))"
+        func command(_ program: String, _ rest: String) -> String {
+            "XDG_CONFIG_HOME=\(word("private")) \(program) -h \(plan.names[0]) -p \(plan.ports.mqtts) \(trust) \(rest)"
+        }
+        return Step(
+            id: "connect",
+            text: """
+                Publish as a device, and receive the message as the application (apt install mosquitto-clients).
+                These commands read the passwords from \(folder["private"]). Give each real device a user of its own\(isPublic ? "" : ", and ca.pem").
+                """,
+            commands: [
+                command("mosquitto_pub", "-u \(device) -t devices/\(device)/hello -m hello -q 1 -r"),
+                command("mosquitto_sub", "-u \(application) -t 'devices/#' -v -C 1"),
+            ])
+    }
+
+    private func keep(until end: Int64) -> Step {
+        let hasAuthority = plan.isCluster || plan.issuer == .privateAuthority
+        let place = folder.path == SetupRequest.defaultFolder ? "" : " --dir \(folder.path.shellWord)"
+        let files = plan.issuer == .privateAuthority ? "" : " --cert FILE --key FILE"
+        var lines = [
+            "Back up \(folder.path), and keep it secret: it has the passwords and \(hasAuthority ? "the CA's" : "the server's") key.",
+            "The certificate expires on \(Self.day(end)). To renew it: sluice init renew\(place)\(files)",
+        ]
+        if plan.isCluster { lines.append("To add a node: sluice init add\(place) --core HOST, or --replicant HOST") }
+        return Step(id: "keep", text: lines.joined(separator: "\n"))
+    }
+
+    // MARK: Commands
+
+    /// Without a service, nothing is installed: each part runs in its folder.
+    private var copyHint: String {
+        let isLocal = (plan.nodes.map(\.host) + plan.nginx).allSatisfy(ThisMachine.has)
+        return plan.hasService || isLocal ? "" : "\nFor another machine, copy its folder there first, to the same path."
+    }
+
+    private func word(_ file: String) -> String { folder[file].shellWord }
+
+    /// One nginx machine may have been given by several addresses. Installing twice does no harm.
+    private var installNginx: [String] {
+        var seen: Set<String> = []
+        return plan.nginx.flatMap { install("nginx", on: $0) }.filter { seen.insert($0).inserted }
+    }
+
+    private var nginxInPlace: String { "nginx -p \((folder.absolutePath + "/nginx").shellWord) -c nginx.conf" }
+
+    /// The copy holds secrets, so it is removed afterwards.
+    private func install(_ name: String, on host: SetupHost) -> [String] {
+        guard !ThisMachine.has(host) else { return ["\(sudo)sh \(word("\(name)/install.sh"))"] }
+        let copy = "sluice-setup-\(name)"
+        return [
+            "scp -rp \(word(name)) \("\(host.bracketed):\(copy)".shellWord)",
+            "ssh -t \(host) '\(sudo)sh \(copy)/install.sh && rm -r \(copy)'",
+        ]
+    }
+
+    private func sluice(_ arguments: String, on node: SetupPlan.Node) -> String {
+        let command = "\(plan.program.shellWord) \(arguments) --config "
+        guard plan.hasService else { return command + word("\(node.label)/sluice.yaml") }
+        let installed = sudo + command + "/etc/sluice/sluice.yaml"
+        return ThisMachine.has(node.host) ? installed : "ssh -t \(node.host) \(installed.shellWord)"
+    }
+}

@@ -1,0 +1,175 @@
+import Cryptography
+import FoundationEssentials
+import Glibc
+
+/// The three things that `sluice init` does. Each checks everything first, and then writes all of its files or none.
+package enum SetupRun {
+    package static func create(_ request: SetupRequest) throws -> SetupReport {
+        var plan = try SetupPlan(request)
+        try PlanCheck(plan: plan).run()
+        let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
+        try folder.requireUnused()
+        if plan.hasNginx, !plan.hasService, folder.absolutePath.utf8.contains(UInt8(ascii: "$")) {
+            throw SetupError.usage(
+                "nginx cannot run in a path with $: \(folder.absolutePath). Choose another with --dir.")
+        }
+        let authority = try PrivateAuthority(tag: plan.tag)
+        let server = try ServerCertificate(request, names: plan.names) { authority }
+        plan.issuer = server.issuer
+
+        let (layout, users) = (SetupFiles(plan: plan), try FirstUsers())
+        let cookie = Array((SecureRandom.bytes(count: 32).hexadecimal + "\n").utf8)
+        let membership = plan.isCluster ? Membership(authority: authority, cookie: cookie) : nil
+        var files = users.files + server.clientFiles + layout.server(server.pair, on: plan.nodes) + layout.nodeLists
+        if plan.isCluster || plan.issuer == .privateAuthority {
+            files += [
+                SetupFile(SetupFiles.authority, authority.pair.certificates),
+                .secret(SetupFiles.authorityKey, authority.pair.key),
+            ]
+        }
+        if plan.isCluster { files.append(.secret(SetupFiles.cookie, cookie)) }
+        if plan.hasNginx { files += layout.nginx(authority) }
+        for node in plan.nodes {
+            files += try layout.node(node, membership: membership, firstUsers: node.role == .replicant ? nil : users)
+        }
+        try SetupFiles.validate(files, of: plan.nodes)
+
+        let report = SetupReport(
+            "Wrote \(folder.path): \(plan.summary).", plan, folder,
+            warnings: PlanCheck(plan: plan).warnings + server.warnings,
+            steps: NextSteps(plan, folder).afterCreating(until: server.pair.end))
+        files += [SetupFile("README.txt", report.text.utf8), try layout.stored()]
+        try folder.create(files)
+        return report.listing(files)
+    }
+
+    /// Writes the folders of further nodes, and nginx's new lists.
+    package static func add(_ request: SetupRequest) throws -> SetupReport {
+        let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
+        var plan = try load(folder)
+        guard plan.isCluster else {
+            throw SetupError(
+                "\(folder.path) is for a single node, which accepts no others. For a cluster, create a setup with --core."
+            )
+        }
+        let certificateOptions = plan.hasNginx || plan.issuer == .privateAuthority ? [] : ["--cert", "--key", "--ca"]
+        try request.refuseOptions(of: "add", except: Set(["--core", "--replicant"] + certificateOptions))
+        let loneCore = plan.cores.count == 1 ? plan.cores.first : nil
+        let nodes = try plan.add(request)
+        guard !nodes.isEmpty else { throw SetupError.usage("--core or --replicant is missing: the new node's host.") }
+        try PlanCheck(plan: plan).run()
+
+        let layout = SetupFiles(plan: plan)
+        let membership = Membership(
+            authority: try authority(in: folder), cookie: try OpenSSL.read(folder[SetupFiles.cookie]))
+        var files = try nodes.flatMap { try layout.node($0, membership: membership, firstUsers: nil) }
+        var warnings = PlanCheck(plan: plan).warnings
+        if !plan.hasNginx {
+            let server = try serverCertificate(request, plan, folder)
+            files += layout.server(server.pair, on: nodes)
+            warnings += server.warnings
+        }
+        if let loneCore, plan.cores.count > 1 {
+            warnings.append(
+                "Copy cluster.static.seeds and expected_cores from a new node's sluice.yaml to that of \(loneCore.label). "
+                    + "Otherwise \(loneCore.label) would create a second cluster if it lost its disk.")
+        }
+        try SetupFiles.validate(files, of: nodes)
+        let replaced = layout.nodeLists + [try layout.stored()]
+        let previous = try folder.update(adding: files, replacing: replaced)
+        return SetupReport(
+            "Added \(nodes.map(\.name).joined(separator: ", ")) to \(folder.path). The replaced files are in \(previous).",
+            plan, folder, warnings: warnings, steps: NextSteps(plan, folder).afterAdding(nodes)
+        ).listing(files + replaced)
+    }
+
+    /// Replaces the certificate that clients see.
+    package static func renew(_ request: SetupRequest) throws -> SetupReport {
+        try request.refuseOptions(of: "renew", except: ["--name", "--cert", "--key", "--ca"])
+        let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
+        var plan = try load(folder)
+        if !request.names.isEmpty { plan.names = try SetupRequest.hosts(request.names) }
+        try PlanCheck(plan: plan).run()
+        let server = try serverCertificate(request, plan, folder)
+        var warnings = server.warnings
+        if server.issuer != plan.issuer { warnings.append("The certificate has another CA, which clients must trust.") }
+        plan.issuer = server.issuer
+
+        let layout = SetupFiles(plan: plan)
+        let files = layout.server(server.pair, on: plan.nodes) + server.clientFiles + [try layout.stored()]
+        let previous = try folder.update(adding: [], replacing: files)
+        let names = plan.names.map(\.description).joined(separator: ", ")
+        return SetupReport(
+            "The new certificate is for \(names), until \(NextSteps.day(server.pair.end)). The replaced files are in \(previous).",
+            plan, folder, warnings: warnings, steps: NextSteps(plan, folder).afterRenewing
+        ).listing(files)
+    }
+
+    /// Locks the folder, and reads its plan.
+    private static func load(_ folder: SetupFolder) throws -> SetupPlan {
+        let path = folder[SetupFiles.plan]
+        if access(path, F_OK) != 0, errno == ENOENT {
+            throw SetupError("\(path) does not exist. Name the folder that sluice init has written with --dir.")
+        }
+        try folder.acquire()
+        let bytes = try OpenSSL.read(path)
+        do {
+            let plan = try JSONDecoder().decode(SetupPlan.self, from: Data(bytes))
+            try PlanCheck(plan: plan).run()
+            return plan
+        } catch {
+            let reason = (error as? SetupError)?.description ?? "It is not the JSON that sluice init writes."
+            throw SetupError("\(path) is damaged; restore it from a backup. \(reason)")
+        }
+    }
+
+    private static func authority(in folder: SetupFolder) throws -> PrivateAuthority {
+        let keyFile = folder[SetupFiles.authorityKey]
+        if access(keyFile, F_OK) != 0, errno == ENOENT {
+            throw SetupError("The CA's key is needed to sign a certificate. Put it back at \(keyFile).")
+        }
+        return try PrivateAuthority(certificateFile: folder[SetupFiles.authority], keyFile: keyFile)
+    }
+
+    /// For an existing setup, whose clients trust a certain CA already.
+    private static func serverCertificate(_ request: SetupRequest, _ plan: SetupPlan, _ folder: SetupFolder) throws
+        -> ServerCertificate
+    {
+        let issue = { try authority(in: folder) }
+        guard plan.issuer == .privateAuthority || request.certificateFile != nil else {
+            throw SetupError.usage("--cert and --key are missing: this setup uses your own certificate.")
+        }
+        if plan.issuer == .givenAuthority, request.authorityFile == nil {
+            var known = request
+            known.authorityFile = folder[SetupFiles.clientAuthority]
+            // If that CA has not signed it, a public one may have; the second attempt reports any other problem.
+            if let server = try? ServerCertificate(known, names: plan.names, authority: issue) { return server }
+        }
+        return try ServerCertificate(request, names: plan.names, authority: issue)
+    }
+}
+
+/// The certificate that clients see: the request's own, or else a new one from the private CA.
+private struct ServerCertificate {
+    let pair: KeyPair
+    let issuer: SetupPlan.Issuer
+    let warnings: [String]
+    private let trusted: [UInt8]?
+
+    var clientFiles: [SetupFile] { trusted.map { [SetupFile(SetupFiles.clientAuthority, $0)] } ?? [] }
+
+    init(_ request: SetupRequest, names: [SetupHost], authority: () throws -> PrivateAuthority) throws {
+        if let given = try GivenCertificate(request, names: names) {
+            pair = given.pair
+            issuer = given.authorities == nil ? .publicAuthority : .givenAuthority
+            warnings = given.warnings
+            trusted = given.authorities
+        } else {
+            let authority = try authority()
+            pair = try authority.issueServer(names: names)
+            issuer = .privateAuthority
+            warnings = []
+            trusted = authority.pair.certificates
+        }
+    }
+}

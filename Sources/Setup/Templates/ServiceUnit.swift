@@ -1,0 +1,104 @@
+/// The systemd units of a node and of nginx.
+enum ServiceUnit {
+    /// What `ProtectHome` and `PrivateTmp` hide from a node.
+    static let hiddenFolders = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"]
+
+    /// `packaging/sluice.service` with another program and a permanent user. A test compares their settings.
+    static func node(_ plan: SetupPlan) -> String {
+        let ports = plan.ports
+        let hasLowPort = !plan.hasNginx && min(ports.mqtts, ports.wss, ports.dashboard, ports.mqtt) < 1024
+        let capabilities =
+            hasLowPort
+            ? "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE"
+            : "# For ports below 1024, set this and AmbientCapabilities to CAP_NET_BIND_SERVICE.\nCapabilityBoundingSet="
+        return """
+            # Written by sluice init. Change it with: systemctl edit sluice
+            [Unit]
+            Description=Sluice MQTT broker and rule engine
+            After=network-online.target time-sync.target
+            Wants=network-online.target
+            # An address may come late, so the start is repeated without a limit.
+            StartLimitIntervalSec=0
+
+            [Service]
+            Type=exec
+            ExecStart=\(plan.program.systemdWord) start --config /etc/sluice/sluice.yaml
+            ExecReload=/bin/kill -HUP $MAINPID
+            # install.sh creates this user, who owns the keys and secrets in /etc/sluice. Since it exists, systemd allocates
+            # no other; DynamicUser keeps the data in /var/lib/private/sluice, as the Debian package does.
+            User=sluice
+            DynamicUser=yes
+            StateDirectory=sluice
+            StateDirectoryMode=0700
+            ConfigurationDirectory=sluice
+            LogsDirectory=sluice
+            RuntimeDirectory=sluice
+            # After SIGTERM, the node moves its clients and delivers its queued rows.
+            TimeoutStopSec=60
+            Restart=on-failure
+            # A reload in the first moments of a start ends the process.
+            RestartForceExitStatus=SIGHUP
+            RestartSec=2
+            # Each client takes one file.
+            LimitNOFILE=1048576
+            # A core dump would hold passwords and keys.
+            LimitCORE=0
+            UMask=0027
+
+            \(capabilities)
+            NoNewPrivileges=yes
+            PrivateDevices=yes
+            PrivateTmp=yes
+            ProtectClock=yes
+            ProtectControlGroups=yes
+            ProtectHome=yes
+            ProtectHostname=yes
+            ProtectKernelLogs=yes
+            ProtectKernelModules=yes
+            ProtectKernelTunables=yes
+            ProtectProc=invisible
+            ProtectSystem=strict
+            RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX
+            RestrictNamespaces=yes
+            RestrictRealtime=yes
+            RestrictSUIDSGID=yes
+            LockPersonality=yes
+            SystemCallArchitectures=native
+            SystemCallFilter=@system-service
+            SystemCallFilter=~@privileged @resources
+            # Threads that hash passwords lower their priority.
+            SystemCallFilter=setpriority
+            SystemCallErrorNumber=EPERM
+
+            [Install]
+            WantedBy=multi-user.target
+
+            """
+    }
+
+    static let nginx = """
+        # Written by sluice init. It runs beside the distribution's nginx.service, and does not need it.
+        [Unit]
+        Description=nginx in front of Sluice
+        After=network-online.target nss-lookup.target
+        Wants=network-online.target
+        # nginx does not start while it cannot resolve a node's name.
+        StartLimitIntervalSec=0
+
+        [Service]
+        ExecStart=/usr/sbin/nginx -p /run/sluice-nginx -c /etc/sluice-nginx/nginx.conf
+        ExecReload=/bin/kill -HUP $MAINPID
+        RuntimeDirectory=sluice-nginx
+        Restart=on-failure
+        RestartSec=2
+        LimitNOFILE=65536
+        NoNewPrivileges=yes
+        PrivateTmp=yes
+        ProtectHome=yes
+        ProtectSystem=full
+
+        [Install]
+        WantedBy=multi-user.target
+
+        """
+}
