@@ -11,47 +11,56 @@ from support.broker import ROOT, free_port
 from support.cluster import cores
 from support.mqtt import Client, unique
 from support.nginx import HTTP_PATHS, PROGRAM, STREAM, Nginx
+from support.tls import trusting
 from support.waiting import wait_for
 from support.websocket import WebSocketClient
 
 pytestmark = pytest.mark.skipif(not PROGRAM or not STREAM.exists(), reason="nginx-light or libnginx-mod-stream is not installed")
 GUIDE = ROOT / "docs/guide/nginx.md"
+STREAM_BLOCK, LOCATION_BLOCK = re.findall(r"```nginx\n(.*?)```", GUIDE.read_text(), re.S)
+[NODE] = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.S)
 
 
-def example(name: str) -> str:
-    """The configuration below `<!-- NAME -->` in the guide."""
-    return re.search(rf"<!-- {name} -->\n```nginx\n(.*?)```", GUIDE.read_text(), re.S)[1]
+def stream(ports: list[int]) -> str:
+    """The guide's stream, for nodes on these loopback ports."""
+    servers = [f"server 127.0.0.1:{port} " for port in ports]
+    text = re.sub(r"server 10\S+ (.*)", lambda found: servers.pop() + found[1] if servers else "", STREAM_BLOCK)
+    return text.replace("listen 8883;", "listen 127.0.0.1:{port};")
 
 
 @pytest.fixture
-def run_nginx():
-    """Starts nginx with a configuration; what listens for MQTT in it gets a port of its own."""
-    started = []
-
-    def start(text: str) -> Nginx:
-        text = re.sub(r"listen 188\d;", "listen 127.0.0.1:{port};", text).replace("http {", "http {" + HTTP_PATHS)
-        started.append(Nginx(text))
-        return started[-1]
-
-    yield start
-    for item in started:
-        item.close()
+def run_nginx(closing):
+    return lambda text: closing(Nginx(text))
 
 
 @pytest.fixture
 def nginx(run_nginx):
     def start(name: str, broker) -> Nginx:
-        text = example(name)
-        assert "listen 1883;" not in text, "Sluice has that port on the same host"
-        text = text.replace("listen 80;", "listen 127.0.0.1:{port};")
-        text = text.replace("127.0.0.1:1883", f"127.0.0.1:{broker.port}").replace("127.0.0.1:8083", f"127.0.0.1:{broker.ws_port}")
-        return run_nginx(text)
+        location = LOCATION_BLOCK.replace("127.0.0.1:8083", f"127.0.0.1:{broker.ws_port}")
+        return run_nginx({
+            "stream": stream([broker.port]).replace("proxy_protocol on;", ""),
+            "stream-proxy-protocol": stream([broker.port]),
+            "websocket": "http {" + HTTP_PATHS + "server { listen 127.0.0.1:{port};" + location + "} }",
+        }[name])
 
     return start
 
 
 def peer(broker, client_id: str) -> str:
     return broker.ctl_json("clients", "show", client_id)["peername"]
+
+
+def test_the_guides_node_and_stream_work_together(sluice, run_nginx, certificates):
+    broker = sluice(run=False)
+    text = NODE.replace("bind: 8883", f"bind: 127.0.0.1:{broker.port}").replace("10.0.0.5", "127.0.0.1")
+    text = text.replace("cluster: {", f"cluster: {{listen: '127.0.0.1:{free_port()}', ")
+    broker.config.write_text(text.replace("server.", f"{certificates}/server."))
+    broker.start().ctl("users", "add", "pump-7", "s3cret")
+    proxy = run_nginx(stream([broker.port]))
+    with socket.create_connection(("127.0.0.1", proxy.port), 25, ("127.0.0.77", 0)) as plain:
+        secured = trusting(certificates).wrap_socket(plain, server_hostname="127.0.0.1")
+        with Client(0, "pump-7", sock=secured, username="pump-7", password="s3cret"):
+            assert peer(broker, "pump-7").startswith("127.0.0.77:")
 
 
 @pytest.mark.parametrize("mode", ["off", "auto"])
@@ -126,12 +135,8 @@ def test_the_stream_proxy_keeps_a_client_that_came_with_the_first_byte_late(slui
 def test_clients_of_a_cluster_pass_over_a_node_that_is_drained_or_dead(cluster, run_nginx):
     nodes = cores(cluster, "n1", "n2", "n3", websocket=True, config={
         "cluster": {"close_listeners": True}, "listeners": {"tcp": {"default": {"proxy_protocol": "on"}}}})
-    web = free_port()
-    text = example("cluster").replace("listen 80;", f"listen 127.0.0.1:{web};")
-    for number, node in enumerate(nodes, 1):
-        text = text.replace(f"10.0.0.{number}:1883", f"127.0.0.1:{node.port}")
-        text = text.replace(f"10.0.0.{number}:8083", f"127.0.0.1:{node.ws_port}")
-    proxy = run_nginx(text)
+    proxy = run_nginx(stream([node.port for node in nodes]))
+    web = run_nginx(stream([node.ws_port for node in nodes]).replace("proxy_protocol on;", "")).port
 
     def clients() -> list:
         return [node.ask("node status")["clients"] for node in nodes if node.alive()]

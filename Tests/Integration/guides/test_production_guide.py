@@ -1,0 +1,103 @@
+"""The commands of docs/guide/production.md, and those that they print, on bare servers."""
+
+import json
+import re
+
+import pytest
+
+from support.broker import ROOT
+from support.certificates import Authority
+from support.init import commands, free_ports, port_options
+from support.machines import Machines
+from support.nginx import PROGRAM, STREAM
+from support.waiting import wait_for
+
+PAGE = (ROOT / "docs/guide/production.md").read_text()
+OPERATOR = {"10.0.0.100": "operator"}
+needs_nginx = pytest.mark.skipif(not PROGRAM or not STREAM.exists(), reason="nginx or its stream module is missing")
+
+
+def example(heading: str) -> list[str]:
+    section = PAGE.split(f"# {heading}\n")[1]
+    return re.search(r"```sh\n(.*?)```", section, re.S)[1].replace("\\\n", "").splitlines()
+
+
+def create(machines: Machines, command: str, on=None) -> dict:
+    return json.loads(machines.run(f"{command} --json {' '.join(port_options(free_ports()))}", on))
+
+
+def follow(machines: Machines, report: dict, *steps: str, on=None) -> str:
+    return "".join(machines.run(command, on) for step in steps for command in commands(report, step))
+
+
+def check_connection(machines: Machines, report: dict, on=None) -> None:
+    publish, subscribe = commands(report, "connect")
+    wait_for(lambda: machines.run(publish, on, code=None) == "", 60, "a device to publish")
+    assert machines.run(subscribe, on) == "devices/device-1/hello hello\n"
+
+
+def test_one_node(tmp_path, closing):
+    server = "10.0.0.1"
+    machines = closing(Machines(tmp_path, OPERATOR | {server: "mqtt.example.com"})).start()
+    init, install, doctor, add_user = (line.removeprefix("sudo ") for line in example("One node"))
+    report = create(machines, init, server)
+    assert commands(report, "start") == [install]
+
+    machines.run("mkdir /etc/sluice && echo '# mine' >/etc/sluice/sluice.yaml", server)
+    assert "move it away first" in machines.run(install, server, code=1)
+    assert machines.run("cat /etc/sluice/* && rm /etc/sluice/sluice.yaml", server) == "# mine\n"
+    assert "sluice is running" in machines.run(install, server)
+    check_connection(machines, report, server)
+    assert machines.run(f"echo s3cret-7 | {add_user}", server) == "ok\n"
+    owners = machines.run("stat -c '%U %a' /etc/sluice/secrets/* /etc/sluice/tls/*.key | sort -u", server)
+    assert owners == "sluice 600\n"
+
+    # The doctor's other checks depend on the machine's disk, limits and clock.
+    examined = machines.run(f"{doctor} --json", server, code=None)
+    checks = json.loads(examined)["checks"]
+    assert {checks[name] for name in ("configuration", "listeners", "secrets", "certificates")} == {"passed"}, examined
+
+    # From the private CA to a public one. The operator's edit stays.
+    Authority(tmp_path).issue("public", names="DNS:mqtt.example.com")
+    live = "/etc/letsencrypt/live/mqtt.example.com"
+    machines.run(f"mkdir -p {live} && cp {tmp_path}/public.pem {live}/fullchain.pem", server)
+    machines.run(f"cp {tmp_path}/public.key {live}/privkey.pem && echo '# mine' >>/etc/sluice/sluice.yaml", server)
+    for command in example("Certificates"):
+        machines.run(f"SSL_CERT_FILE={tmp_path}/ca.pem {command.removeprefix('sudo ')}", server)
+    fetch = f"curl -s -o /dev/null -w '%{{http_code}}' --cacert {tmp_path}/ca.pem {report['urls']['dashboard']}"
+    wait_for(lambda: machines.run(fetch, code=None) == "200", what="the new certificate")
+    assert machines.run("tail -n 1 /etc/sluice/sluice.yaml", server) == "# mine\n"
+
+
+@needs_nginx
+def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
+    server = "10.0.0.1"
+    machines = closing(Machines(tmp_path, OPERATOR | {server: "mqtt.example.com node.example.com"})).start()
+    (tmp_path / "node.example.com.pid").symlink_to(f"{server}.pid")
+    machines.run("sed -i '1i 127.0.1.1 node.example.com' /etc/hosts", server)
+    report = create(machines, f"sluice init --name mqtt.example.com --core node.example.com --nginx {server}")
+    assert "Warning" not in follow(machines, report, "start", "nginx")
+    check_connection(machines, report)
+    assert machines.run("ls /run/home", server) == ""
+    assert "up to date" in follow(machines, json.loads(machines.run("sluice init renew --json")), "nginx")
+    check_connection(machines, report)
+
+
+@needs_nginx
+@pytest.mark.soak
+def test_a_cluster(tmp_path, closing):
+    servers = {f"10.0.0.{number}": f"server{number}" for number in range(1, 7)} | {"10.0.0.5": "mqtt.example.com"}
+    machines = closing(Machines(tmp_path, OPERATOR | servers)).start()
+    report = create(machines, *example("A cluster"))
+    machines.run("scp -rp sluice-setup/n1 10.0.0.2:wrong")
+    assert "which this one does not have" in machines.run("sh wrong/install.sh", "10.0.0.2", code=1)
+    assert "Warning" not in follow(machines, report, "start", "nginx")
+    check_connection(machines, report)
+
+    [add] = example("More nodes")
+    added = json.loads(machines.run(f"{add} --json"))
+    follow(machines, added, "start", "nginx")
+    status = commands(added, "check")[0]
+    wait_for(lambda: len(re.findall(r"^\S+@\S+ +serving", machines.run(status), re.M)) == 5, 60, "five nodes")
+    assert "10.0.0.6:" in machines.run("cat /etc/sluice-nginx/mqtt-nodes.conf", "10.0.0.5")
+    check_connection(machines, report)
