@@ -10,6 +10,7 @@ struct Sluice: AsyncParsableCommand {
         commandName: "sluice", abstract: "An MQTT broker with an SQL rule engine.",
         version: sluiceVersion,
         subcommands: [
+            InitCommand.self,
             Start.self, StatusCommand.self, Stop.self, Ctl.self, Rules.self, ArchiveCommands.self, TraceCommands.self,
             Config.self, BenchCommands.self,
             Import.self,
@@ -29,7 +30,7 @@ struct Sluice: AsyncParsableCommand {
             var command = try parseAsRoot(arguments)
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
-            let wantsJSON = ["ctl", "status", "stop"].contains(arguments.first) && arguments.contains("--json")
+            let wantsJSON = ["init", "ctl", "status", "stop"].contains(arguments.first) && arguments.contains("--json")
             if let error = error as? ControlError { exit(withError: error.reported(json: wantsJSON)) }
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             exit(withError: ControlError(.invalid, fullMessage(for: error)).reported(json: wantsJSON))
