@@ -388,6 +388,10 @@ config-page: build ## write docs/reference/config.md, the page of the configurat
 commands-page: build ## write docs/reference/commands.md, the page of the commands and their options
 	python3 scripts/commands-page.py $(BIN) > docs/reference/commands.md
 
+.PHONY: action-keys-page
+action-keys-page: build ## write docs/reference/action-keys.md, the page of the keys of actions, connectors and sources
+	python3 scripts/action-keys-page.py $(BIN) > docs/reference/action-keys.md
+
 .PHONY: conformance-page
 conformance-page: ## write docs/conformance.md: MQTT's statements, the code and the tests that bear their numbers
 	@python3 scripts/conformance-page.py

@@ -5,11 +5,12 @@
 """
 
 import json
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
 from typing import Any
+
+from markdown_text import prose, table
 
 # An object of ArgumentParser's --experimental-dump-help.
 Info = dict[str, Any]
@@ -37,18 +38,6 @@ def arguments(command: Info) -> list[Info]:
 
 def words(command: Info) -> list[str]:
     return [*command.get("superCommands", []), command["commandName"]]
-
-
-def prose(text: str) -> str:
-    """One line of Markdown that shows the text as it is, except for its code spans."""
-    parts = " ".join(text.split()).split("`")
-    parts[::2] = [re.sub(r"([<*$\[])", r"\\\1", part) for part in parts[::2]]
-    return "`".join(parts)
-
-
-def table(titles: list[str], rows: list[list[str]]) -> str:
-    lines = [titles, ["---"] * len(titles), *rows]
-    return "".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |\n" for line in lines)
 
 
 def flag(name: Info) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from support.broker import ROOT, run_sluice
+from support.broker import ROOT, binary, run_sluice
 
 RULE_ROOTS = {"version", "vars", "defaults", "connectors", "actions", "webhooks", "archive", "test_defaults"}
 RULE_ROOTS |= {"schema_registry", "payloads", "schema_validation"}
@@ -113,3 +113,10 @@ def test_the_schema_accepts_every_example_and_rejects_mistakes(kind, tmp_path):
     complaints = {Path(error["filename"]).stem: error["message"] for error in report["errors"]}
     assert set(complaints) == {f"mistake-{word}" for _, word in MISTAKES[kind]}, result.stdout
     assert [word for _, word in MISTAKES[kind] if word not in complaints[f"mistake-{word}"]] == []
+
+
+def test_the_page_of_action_keys_is_current():
+    page = subprocess.check_output(
+        [sys.executable, ROOT / "scripts/action-keys-page.py", binary()], text=True, timeout=120
+    )
+    assert page == (ROOT / "docs/reference/action-keys.md").read_text(), "run `make action-keys-page`"
