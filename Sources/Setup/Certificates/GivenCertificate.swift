@@ -1,3 +1,4 @@
+import Buffers
 import CSSL
 import ConfigSchema
 import Glibc
@@ -66,8 +67,15 @@ struct GivenCertificate {
         }
     }
 
+    private static func systemAuthorities() throws -> String {
+        do { return try SystemAuthorities.file() } catch {
+            throw SetupError("Cannot check the certificate's chain: \(error).\nOr name its root certificate with --ca.")
+        }
+    }
+
     /// - Parameter roots: nil for the system's.
     private static func verify(_ chain: [Owned], roots: [Owned]?, file: String) throws {
+        let systemFile = roots == nil ? try systemAuthorities() : nil
         let (store, context, sent) = (X509_STORE_new(), X509_STORE_CTX_new(), OPENSSL_sk_new_null())
         defer {
             X509_STORE_CTX_free(context)
@@ -78,7 +86,7 @@ struct GivenCertificate {
         }
         guard store != nil, context != nil, sent != nil,
             roots?.allSatisfy({ X509_STORE_add_cert(store, $0.pointer) == 1 })
-                ?? (X509_STORE_set_default_paths(store) == 1),
+                ?? (X509_STORE_load_file(store, systemFile) == 1),
             chain.dropFirst().allSatisfy({ OPENSSL_sk_push(sent, UnsafeRawPointer($0.pointer)) > 0 }),
             X509_STORE_CTX_init(context, store, chain[0].pointer, sent) == 1,
             X509_STORE_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) == 1
