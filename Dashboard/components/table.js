@@ -17,8 +17,8 @@ import { liveRegion, missingNodes, notice } from "./states.js";
 /**
  * @template Row
  * @typedef {[title: string, cell: (row: Row) => Child, classes?: string, sort?: Sort<Row>]} Column
- * The classes are `number` (right-aligned, and sorted largest first), `wide` (hidden on a phone), `optional` (hidden in
- * a small window too), `name`, `grow` and `actions`.
+ * The classes are `number` (right-aligned, and sorted largest first), `wide` (hidden on a phone), `optional` and `extra`
+ * (hidden below 1,200 and 1,400 px), `name`, `grow` and `actions`.
  */
 
 /**

@@ -17,6 +17,7 @@ const PAGES = new Map([
   ["rules/", ["reference/rule-sql"]],
   ["new-rule", ["guide/first-rule"]],
   ["sources", ["guide/mqtt-bridge"]],
+  ["new-source", ["guide/mqtt-bridge"]],
   ["actions", ["reference/sinks"]],
   ["new-action", ["reference/sinks"]],
   ["webhooks", ["guide/webhooks"]],

@@ -1,4 +1,4 @@
-// A rule's actions that have no queue, and which topic filters the messages of a republish can match.
+// A rule's republish and console actions, and which topic filters the messages of a republish can match.
 
 const PLACEHOLDER = /\$\{[^}]*\}/g;
 /** Stands for a placeholder. No topic has this character. */

@@ -13,7 +13,7 @@ import { filterBar, searchInput, select } from "../components/form.js";
 import { byHealth, healthRank } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
-import { failureCount, originLabel, ruleLink, sinkLink } from "../components/links.js";
+import { failureCount, originLabel, ruleLink } from "../components/links.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
 import { emptyState, loadingState } from "../components/states.js";
 import { MAX_ITEMS, listTable } from "../components/table.js";
@@ -50,10 +50,10 @@ export async function render(page) {
     [
       t("Name"),
       (sink) => [
-        h("strong", {}, sinkLink(sink.id, sink.name)),
-        sink.url && h("small", { class: "clip muted below" }, sink.url),
+        h("strong", {}, h("a", { href: href("actions", sink.id) }, sink.name)),
+        sink.url && h("small", { class: "muted brief", title: sink.url }, sink.url),
       ],
-      "",
+      "name",
       ["name", (sink) => `${sink.name} ${sink.id}`],
     ],
     [t("Type"), (sink) => typeTitle(sink.type), "wide", ["type", (sink) => typeTitle(sink.type)]],

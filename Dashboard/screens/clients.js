@@ -34,7 +34,7 @@ export function clientColumns() {
     ],
     [t("Address"), (client) => client.ip_address || NONE, "wide", ["address", (client) => client.ip_address]],
     [t("Node"), (client) => client.node, "wide", ["node", (client) => client.node]],
-    [t("Protocol"), (client) => protocol(client.proto_ver), "wide optional"],
+    [t("Protocol"), (client) => protocol(client.proto_ver), "wide extra"],
     [
       t("Subscriptions"),
       (client) => number(client.subscriptions_cnt),

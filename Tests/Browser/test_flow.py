@@ -35,7 +35,7 @@ rules:
     actions: [{webhook: "URL/refused"}]
   presence:
     sql: SELECT * FROM "$events/client_connected", "$events/client_disconnected"
-    actions: ["file:log"]
+    actions: ["file:log", {function: console}]
 """
 OVERHEATING = "overheating-of-the-ovens-in-the-northern-hall"
 LINES = 296
@@ -87,6 +87,7 @@ def test_the_flow_shows_chains_verdicts_and_rates(plant, open_tab):
     positions = boxes.evaluate_all(POSITIONS)
     for start, end in zip(CHAIN, CHAIN[1:], strict=False):
         expect(tab.main.locator(f'[data-edge="{start} > {end}"]')).to_have_count(1)
+    expect(tab.main.locator('[data-edge^="rule:presence > action:"]')).to_have_count(2)
     expect(tab.main.locator("g.back")).to_have_count(1)
     expect(box(tab, CHAIN[2])).to_contain_text("Feeds pager")
     expect(box(tab, CHAIN[-1])).to_contain_text(re.compile("Failing.*400"))

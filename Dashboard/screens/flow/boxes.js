@@ -68,6 +68,8 @@ function toneOf({ health }) {
 export function boxView({ key, box }, { isSelected, isDimmed, isTabStop, rate }, select) {
   const { column, kind, name, url, health } = box;
   const tabindex = isTabStop ? 0 : -1;
+  // A filter may hide the other edges that end here.
+  const isSum = box.previous.length > 1 && !!box.rate;
   const cause = health && needsAttention(health) && healthCause(health);
   const label = [`${kind} ${name}`, stateBadge(box)?.textContent].filter(Boolean).join(t(", "));
   return h(
@@ -81,7 +83,9 @@ export function boxView({ key, box }, { isSelected, isDimmed, isTabStop, rate },
       url ? h("a", { href: url, tabindex, "aria-label": name }, fitted(name)) : h("span", {}, fitted(name)),
     ),
     h("p", {}, stateBadge(box), cause || summary(box)),
-    column !== "input" && box.previous.length > 0 && h("span", { class: box.rate ? "rate moving" : "rate" }, rate),
+    column !== "input" &&
+      box.previous.length > 0 &&
+      h("span", { class: box.rate ? "rate moving" : "rate" }, isSum && h("span", { title: t("Total") }, "Σ"), rate),
   );
 }
 

@@ -3,7 +3,8 @@
 import { typeTitle } from "../../core/action-types.js";
 import { number } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
-import { isOpenEnded, printsRows, reachOf, republishesOf } from "../../core/republish.js";
+import { ownerOf } from "../../core/objects.js";
+import { isOpenEnded, reachOf, republishesOf } from "../../core/republish.js";
 import { href } from "../../core/router.js";
 import { displayName, ruleURL } from "../../components/links.js";
 import { backlogCount } from "../../components/sinks.js";
@@ -134,24 +135,6 @@ function republishBox({ id, health }, { position, item, settings }, rowRate) {
 }
 
 /**
- * @param {Rule} rule
- * @param {number | null} rate of the rule's rows
- * @returns {Description}
- */
-function consoleBox({ id, actions }, rate) {
-  const isConditional = [actions].flat().some((item) => typeof item === "object" && item?.when);
-  return {
-    id: `console:${id}`,
-    column: "action",
-    icon: "file",
-    kind: t("Console"),
-    name: t("Console"),
-    url: ruleURL(id),
-    rate: isConditional && rate !== 0 ? null : rate,
-  };
-}
-
-/**
  * @param {FlowData} data
  * @param {(rule: Rule) => number | null} rowRate
  * @returns {FlowBox[]} in the order of the rules, and then what no rule refers to
@@ -170,6 +153,8 @@ export function buildGraph({ rules, sinks, sources }, rowRate) {
     to.previous.push(from);
   };
   const sinksByID = new Map(sinks.data.map((sink) => [sink.id, sink]));
+  // A rule's `sinks` lack these.
+  const consoles = sinks.data.filter(({ type }) => type === "console");
   const inputBox = (/** @type {string} */ topic) => {
     if (!topic.startsWith(SOURCE)) return topicBox(topic);
     const id = topic.slice(SOURCE.length);
@@ -186,7 +171,7 @@ export function buildGraph({ rules, sinks, sources }, rowRate) {
     for (const topic of rule.from) if (!events.includes(topic)) connect(add(inputBox(topic)), box);
     if (events.length) connect(add(eventBox(events)), box);
     for (const sink of rule.sinks.flatMap((id) => sinksByID.get(id) ?? [])) connect(box, add(sinkBox(sink)));
-    if (printsRows(rule)) connect(box, add(consoleBox(rule, rowRate(rule))));
+    for (const sink of consoles) if (ownerOf(sink.id).key.name === rule.id) connect(box, add(sinkBox(sink)));
     for (const republish of republishesOf(rule)) {
       const action = add(republishBox(rule, republish, rowRate(rule)));
       connect(box, action);
