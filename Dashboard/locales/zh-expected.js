@@ -6,7 +6,7 @@ export default [
   [/^a (?:secret )?string$/, "请输入一段文本。"],
   [/^(?:a string of )?at most (\d+) bytes$/, "长度不能超过 $1 字节。"],
   [/^a name of at most (\d+) bytes$/, "名称不能超过 $1 字节。"],
-  [/^a mapping(?: of names to .*)?$/, "请输入由名称和值组成的映射。"],
+  [/^a mapping(?: of names.*)?$/, "请输入由名称和值组成的映射。"],
   [/^true or false$/, "请选择 true 或 false。"],
   [/^one of (.+)$/, "请使用以下值之一：$1。"],
   [/^an integer$/, "请输入整数。"],
