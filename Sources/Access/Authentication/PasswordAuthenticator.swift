@@ -69,6 +69,10 @@ final class PasswordAuthenticator: Authenticator {
 
         var files: [String] { [path] }
 
+        func check(readFile: (String) -> [UInt8]?) throws {
+            _ = try PasswordAuthenticator.parse(readFile(path), of: path, PasswordAlgorithm(hash))
+        }
+
         func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {
             try PasswordAuthenticator(users: .file(path: path), userID: userID, algorithm: PasswordAlgorithm(hash))
         }
@@ -96,9 +100,14 @@ final class PasswordAuthenticator: Authenticator {
         UserRecord]
     {
         guard case .file(let path) = users else { return [:] }
-        guard let bytes = try SecretFile.read(path) else {
-            throw AccessFailure("the password file \(path) does not exist")
-        }
+        return try parse(SecretFile.read(path), of: path, algorithm)
+    }
+
+    /// - Parameter bytes: nil for a missing file.
+    private static func parse(_ bytes: [UInt8]?, of path: String, _ algorithm: PasswordAlgorithm)
+        throws(AccessFailure) -> [[UInt8]: UserRecord]
+    {
+        guard let bytes else { throw AccessFailure("the password file \(path) does not exist") }
         do throws(AccessFailure) {
             let list = try UserFile.parse(bytes, content: .hash(algorithm))
             return Dictionary(list.map { ($0.id.bytes, $0.user) }, uniquingKeysWith: { first, _ in first })

@@ -49,6 +49,8 @@ struct FileSourceOptions: SourceType {
 
     var files: [String] { path.map { [$0] } ?? [] }
 
+    func check(readFile: (String) -> [UInt8]?) throws { _ = try read { readFile($0) } }
+
     func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
         .file(try read(SecretFile.read))
     }
