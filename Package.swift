@@ -231,7 +231,7 @@ let package = Package(
                 "MQTTCodec",
                 "ConfigSchema",
                 "Topics",
-                "JSONTree", "Listeners", "Storage", "Buffers", "CLinux", deque, log,
+                "JSONTree", "Listeners", "Storage", "TLS", "Buffers", "CLinux", deque, log,
             ],
             swiftSettings: unoptimised),
         .target(

@@ -104,7 +104,7 @@ package enum ControlOperations {
         MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
         SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
-        ForgetKeyOperations.all, PayloadOperations.all,
+        ForgetKeyOperations.all, PayloadOperations.all, DoctorOperations.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

@@ -34,12 +34,14 @@ package final class ControlPlane: Sendable {
     let logger: Logger
     private let peers: PeerOperations?
     private let reloaders = Mutex<[@Sendable () -> [String]]>([])
+    /// An absolute path; nil if the node has none.
+    let configurationFile: String?
 
     /// - Throws: if `api_key.bootstrap_file` is invalid.
     init(
-        _ configuration: BrokerConfiguration, node: BrokerNode, rules: RuleDeployment, access: AccessDeployment,
-        settings: SettingsDeployment, evacuation: Evacuation, cluster: ClusterNode?, discovery: ClusterDiscovery?,
-        terminate: @escaping @Sendable () -> Void, logger: Logger
+        _ configuration: BrokerConfiguration, file: String?, node: BrokerNode, rules: RuleDeployment,
+        access: AccessDeployment, settings: SettingsDeployment, evacuation: Evacuation, cluster: ClusterNode?,
+        discovery: ClusterDiscovery?, terminate: @escaping @Sendable () -> Void, logger: Logger
     ) throws(ControlError) {
         self.node = node
         self.rules = rules
@@ -50,6 +52,7 @@ package final class ControlPlane: Sendable {
         self.discovery = discovery
         self.terminate = terminate
         self.logger = logger
+        configurationFile = file
         listenerGate = ListenerGate(runtime: node.runtime)
         dataDirectory = configuration.node.dataDirectory
         jobs = JobTable(ReplayStore(dataDirectory: dataDirectory, files: node.files))

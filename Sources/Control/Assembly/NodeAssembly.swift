@@ -53,8 +53,9 @@ package struct NodeAssembly: Sendable {
             hasLeft: cluster?.discovery?.isEnabled == false, closesListeners: configuration.cluster.closesListeners,
             undelivered: { rules.active.undelivered.inMemory }, logger: logger)
         plane = try ControlPlane(
-            configuration, node: node, rules: rules, access: access, settings: settings, evacuation: evacuation,
-            cluster: member, discovery: cluster?.discovery, terminate: terminate, logger: logger)
+            configuration, file: file, node: node, rules: rules, access: access, settings: settings,
+            evacuation: evacuation, cluster: member, discovery: cluster?.discovery, terminate: terminate, logger: logger
+        )
         (self.node, self.cluster, self.rules, self.access, self.settings) = (node, cluster, rules, access, settings)
         drainTimeout = configuration.drainTimeout
         self.logger = logger

@@ -61,8 +61,10 @@ package final class SettingsDeployment: Sendable {
         state = Mutex(State(shared: configuration.shared, active: configuration))
     }
 
-    /// The active configuration.
-    var report: ConfigReport { state.withLock { $0.active.report } }
+    var active: BrokerConfiguration { state.withLock { $0.active } }
+
+    /// Of the active configuration.
+    var report: ConfigReport { active.report }
 
     /// The settings for all nodes.
     var shared: SharedSettings {

@@ -1,0 +1,59 @@
+import Access
+import ConfigSchema
+import Glibc
+import JSONTree
+import NodeConfig
+
+/// The access control that a node has, or would start with.
+struct AccessSurvey {
+    let logins: [ListenerLogin]
+    let identityWarnings: [IdentityWarning]
+    /// See ``DoctorFacts/Installation/restrictsAccess``.
+    let restrictsAccess: Bool?
+    private let sources: [(id: String, definition: JSONValue)]
+
+    private static let builtInSource = "built_in_database"
+
+    init(_ control: AccessControl) {
+        logins = control.logins
+        identityWarnings = control.identityWarnings()
+        sources = control.editor(of: .authorization).entries.filter(\.isEnabled).map { ($0.id, $0.definition) }
+        let hasRules = control.rules.count > 0
+        restrictsAccess =
+            Self.denies(control.authorizationChain.settings) || control.settings.grantsRules
+            || sources.contains { $0.id != Self.builtInSource || hasRules }
+    }
+
+    /// Blocks on the files of the data directory.
+    init(_ configuration: BrokerConfiguration) {
+        let (settings, directory) = (configuration.access, configuration.node.dataDirectory)
+        let stored = StoredAccessControl(settings, dataDirectory: directory) { FileReading.bytes(ofFile: $0) }
+        logins = stored.logins
+        identityWarnings = stored.identityWarnings
+        sources = settings.authorization.sources.map { ($0.id, $0.shown) }
+        let restricts =
+            Self.denies(settings.authorization) || settings.grantsRules
+            || sources.contains { $0.id != Self.builtInSource }
+        // The API may have stored sources and rules.
+        let mayHaveMore = !sources.isEmpty || access(directory + "/chains.json", F_OK) == 0 || errno != ENOENT
+        restrictsAccess = restricts ? true : mayHaveMore ? nil : false
+    }
+
+    /// The authenticators that are asked and the enabled sources, with their references resolved and without their secrets.
+    var entries: [(user: String, definition: YAMLNode)] {
+        let authenticators = logins.flatMap(\.authenticators).map { ("authentication:\($0.id)", $0.shown) }
+        var seen: Set<String> = []
+        return (authenticators + sources.map { ("authorization:\($0.id)", $0.definition) }).compactMap { user, shown in
+            guard seen.insert(shown.text).inserted,
+                let node = YAMLParser.parse(SourceFile(name: user, text: shown.text)).documents.first
+            else { return nil }
+            // The configuration's diagnostics have these.
+            var problems: [ConfigProblem] = []
+            return (user, Interpolator(environment: .process()).resolve(node, &problems))
+        }
+    }
+
+    private static func denies(_ settings: AuthorizationSettings) -> Bool {
+        settings.isConfigured && settings.noMatch == .deny
+    }
+}
