@@ -5,7 +5,7 @@ import NodeConfig
 /// The limit of open files: each connection needs one.
 enum OpenFiles {
     /// What the node has open besides connections: listeners, loops, libraries, sinks.
-    private static let others = 256
+    static let others = 256
 
     /// Raises this process's soft limit to the hard one. Before anything that depends on it.
     /// - Returns: the limit in force.

@@ -13,7 +13,7 @@ struct Sluice: AsyncParsableCommand {
             InitCommand.self,
             Start.self, StatusCommand.self, Stop.self, Ctl.self, Rules.self, ArchiveCommands.self, TraceCommands.self,
             Config.self, BenchCommands.self,
-            Import.self,
+            Import.self, Doctor.self,
         ])
 
     /// As the library does it, but for the exit code of wrong usage, which is 2 with all commands.
@@ -30,7 +30,8 @@ struct Sluice: AsyncParsableCommand {
             var command = try parseAsRoot(arguments)
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
-            let wantsJSON = ["init", "ctl", "status", "stop"].contains(arguments.first) && arguments.contains("--json")
+            let wantsJSON =
+                ["init", "ctl", "status", "stop", "doctor"].contains(arguments.first) && arguments.contains("--json")
             if let error = error as? ControlError { exit(withError: error.reported(json: wantsJSON)) }
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             exit(withError: ControlError(.invalid, fullMessage(for: error)).reported(json: wantsJSON))

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from support import new_types
+from support import doctor, new_types
 from support.broker import Refused, Sluice, binary, free_port, merge
 from support.cluster import alarms, leader, status
 from support.mqtt import Client, Closed, unique
@@ -313,3 +313,14 @@ def test_a_core_returns_to_the_previous_release_only_when_it_is_wiped(site, faul
             use_previous(core)
         wait_until_ready(site)
         load.wait_for_progress()
+
+
+def test_doctor_does_not_pass_a_node_of_the_previous_release(cluster):
+    old = use_previous(cluster("n1", run=False)).start()
+    new = cluster("n2", config={"cluster": {"feature_level": 7}})
+    new.ask("cluster join", old.mesh, timeout=60)
+    # The old node cannot pass on the new one's facts.
+    for asked, more in ((new, []), (old, ["node_not_checked"])):
+        report = doctor.wait_for_codes(asked, "even_core_nodes", "node_too_old", "versions_differ", *more)
+        assert doctor.only(report, "node_too_old")["nodes"][0] == "n1@127.0.0.1"
+        assert report["checks"]["certificates"] == report["checks"]["clocks"] == "unknown"

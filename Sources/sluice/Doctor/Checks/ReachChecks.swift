@@ -1,0 +1,74 @@
+import Control
+
+/// The nodes that could not be asked, or only in part.
+enum ReachChecks {
+    static func findings(_ evidence: Evidence) -> [Finding] {
+        let local = evidence.absence.map { [finding($0, evidence)] } ?? []
+        let gaps = evidence.gaps + evidence.members.compactMap(unmeasured)
+        return local
+            + evidence.nodeNames.compactMap { node in
+                let own = gaps.filter { $0.node == node }
+                let member = evidence.members.first { $0.node == node }
+                if let member, member.state == "down" { return down(member).preventing(own.flatMap(\.areas)) }
+                return own.first.map { unanswered($0).preventing(own.flatMap(\.areas)) }
+            }
+    }
+
+    private static func finding(_ absence: Evidence.Absence, _ evidence: Evidence) -> Finding {
+        func unknown(_ code: String, _ message: String, next: String) -> Finding {
+            Finding(.unknown, .nodes, code, on: [evidence.localNode], message, next: next).preventing(Area.allCases)
+        }
+        switch absence {
+        case .stopped:
+            let defaults = evidence.configurationFile == nil ? " No configuration file was found." : ""
+            return unknown(
+                "node_stopped", "The node is not running, so only its files were checked." + defaults,
+                next: evidence.configurationFile.map {
+                    "Start its service, or run: sluice start --config \($0.asShellWord)"
+                } ?? "Name the node's file: sluice doctor --config FILE"
+            ).preventing([.nodes, .clocks, .links, .versions, .actions, .alarms, .loss])
+        case .unlocated:
+            return unknown(
+                "node_not_found", "The node was not asked, because its configuration cannot be read.",
+                next: "Correct the configuration, and run sluice doctor again.")
+        case .denied(let socket):
+            return unknown(
+                "permission_denied", "This user may not open the node's admin socket, \(socket).",
+                next: "Run sluice doctor as the node's user, or with sudo.")
+        case .silent(let reason):
+            return unknown(
+                "node_not_answering", "The node is running, but does not answer: \(reason).",
+                next: "Check its CPU, its disk and its log output. To wait longer: sluice doctor --timeout 15")
+        }
+    }
+
+    private static func unmeasured(_ member: ClusterSummary.Node) -> Evidence.Gap? {
+        guard let facts = member.facts else {
+            return .init(
+                node: member.node, areas: [.links, .clocks], reason: "it has not reported its links and clock")
+        }
+        guard facts.clockSkewMs == nil else { return nil }
+        return .init(node: member.node, areas: [.clocks], reason: "it has not compared its clock with the cluster's")
+    }
+
+    private static func down(_ member: ClusterSummary.Node) -> Finding {
+        Finding(
+            .problem, .nodes, "node_down", on: [member.node],
+            "\(member.node) is down, frozen or unreachable, so it was not checked.",
+            next: "Run sluice doctor on its host, start it, and check that \(member.address) is reachable. Only if it "
+                + "is permanently lost: sluice ctl cluster force-leave \(member.node.asShellWord)")
+    }
+
+    private static func unanswered(_ gap: Evidence.Gap) -> Finding {
+        guard gap.reason.contains("runs a version without") else {
+            let reason = gap.reason.replacing("\(gap.node) did not answer", with: "it did not answer")
+            return Finding(
+                .unknown, .nodes, "node_not_checked", on: [gap.node], "\(gap.node) was not fully checked: \(reason).",
+                next: "Run sluice doctor again. If this persists, run it on that node's host, and read its log output.")
+        }
+        return Finding(
+            .unknown, .nodes, "node_too_old", on: [gap.node],
+            "The node runs a version without these checks, so it was not fully checked.",
+            next: "Upgrade and restart it. Until then: sluice ctl status")
+    }
+}
