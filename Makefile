@@ -19,7 +19,8 @@ MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000:g
 # SwiftPM runs a plugin again when the environment changes, but not when a file outside Sources is added or removed.
 EMBEDDED := EMBEDDED_FILES=$(firstword $(shell find Dashboard docs/guide docs/reference -type f | LC_ALL=C sort | cksum))
 BUILD := env $(MALLOC) $(EMBEDDED) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
-BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
+RELEASE_BUILD := scripts/ordered-build.sh $(BUILD) -c release
+BUILD_TESTS := timeout 4200 $(RELEASE_BUILD) --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
 SIMULATION := .build/release/Simulation
@@ -74,7 +75,7 @@ setup: ## install the missing Debian packages (packages.apt)
 .PHONY: build
 build: ## compile the optimised binary, .build/release/sluice
 	@scripts/setup.sh build
-	$(BUILD) -c release --product sluice
+	$(RELEASE_BUILD) --product sluice
 
 .PHONY: run
 run: build ## build and start a broker on port 1883 with the rules in rules/
@@ -194,7 +195,7 @@ rule-vectors: test-build ## run the rule-SQL vectors in DIR; skipped without it
 .PHONY: bench
 bench: ## measure beside Mosquitto (ROWS="p2p-q0 …" BENCH_ARGS=--quick; ROWS=fleet also takes FLASHMQ=… BASELINE=…)
 	@scripts/setup.sh build bench
-	$(BUILD) -c release --product sluice
+	$(RELEASE_BUILD) --product sluice
 ifneq ($(if $(ROWS),$(filter-out fleet%,$(ROWS)),all),)
 	python3 Benchmarks/bench.py $(foreach row,$(filter-out fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
 endif
@@ -205,7 +206,7 @@ endif
 .PHONY: bench-rules
 bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; `--only 'star small'`)
 	@scripts/setup.sh build
-	$(BUILD) -c release --product RuleBench
+	$(RELEASE_BUILD) --product RuleBench
 	@$(CC) -O2 -shared -fPIC -o .build/malloc_count.so Benchmarks/malloc_count.c
 	@$(CXX) -O2 -o .build/protobuf_json Benchmarks/protobuf_json.cpp -lprotobuf
 	@reference=$$(.build/protobuf_json Benchmarks/RuleBench/Payloads); \
@@ -215,7 +216,7 @@ bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; 
 .PHONY: bench-cluster
 bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failover'; --list)
 	@scripts/setup.sh build
-	$(BUILD) -c release --product sluice
+	$(RELEASE_BUILD) --product sluice
 	python3 Benchmarks/cluster-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-replication
@@ -284,7 +285,7 @@ UPDATE ?=
 .PHONY: simulate
 simulate: ## run the cluster simulation (SEEDS=7 TRACE=1 replays one history; SEEDS="100 200"; UPDATE=1 rewrites the known failures)
 	@scripts/setup.sh build
-	$(BUILD) -c release --product Simulation
+	$(RELEASE_BUILD) --product Simulation
 	$(SIMULATION) $(SEEDS) $(KNOWN_FAILURES) $(if $(TRACE),--trace) $(if $(UPDATE),--update)
 
 # A copy of the package with a switch for each planted fault, and with coverage counters.
@@ -294,7 +295,7 @@ PLANTED := .build-planted/$(SIMULATION)
 planted-build:
 	@scripts/setup.sh build
 	python3 scripts/planted-faults.py prepare
-	$(BUILD) -c release --package-path .build-planted --product Simulation
+	$(RELEASE_BUILD) --package-path .build-planted --product Simulation
 
 planted-faults: planted-build ## check that the simulation catches each planted fault (FAULTS="forget-vote" selects some)
 	python3 scripts/planted-faults.py run $(PLANTED) $(TEST_SEEDS) $(KNOWN_FAILURES)
