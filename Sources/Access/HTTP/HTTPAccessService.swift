@@ -48,6 +48,9 @@ final class HTTPAccessService: Sendable {
         request.address = address
         client.send(request) { [health] result in
             switch result {
+            case .success(let answer) where answer.status >= 500:
+                health.answeredWithError("it answered with HTTP \(answer.status)")
+                done(.answer(answer))
             case .success(let answer):
                 health.succeeded()
                 done(.answer(answer))

@@ -18,6 +18,9 @@ final class SourceHealth: Sendable {
 
     func succeeded() { problem.withLock { $0 = nil } }
 
+    /// For a service that has answered, with an error. It is not logged here.
+    func answeredWithError(_ reason: String) { problem.withLock { $0 = reason } }
+
     /// - Parameter metadata: what else the line says.
     func failed(_ reason: String, metadata: Logger.Metadata = [:]) {
         problem.withLock { $0 = reason }
