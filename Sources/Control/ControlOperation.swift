@@ -105,6 +105,7 @@ package enum ControlOperations {
         SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
         ForgetKeyOperations.all, PayloadOperations.all, DoctorOperations.all,
+        LoginCheck.all, DelayedOperations.all, RetainedPreviews.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

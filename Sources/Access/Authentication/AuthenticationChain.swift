@@ -6,7 +6,7 @@ package enum AuthenticationOutcome: Sendable {
 /// The authenticators in their order: the first that does not ignore the client decides; whom all ignore is refused.
 package final class AuthenticationChain: Sendable {
     let links: [AuthenticatorLink]
-    private let pool: WorkPool
+    let pool: WorkPool
 
     init(_ links: [AuthenticatorLink], pool: WorkPool) {
         self.links = links

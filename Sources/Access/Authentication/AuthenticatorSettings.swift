@@ -65,6 +65,9 @@ package struct AuthenticatorSettings: EntrySettings {
     /// Finds what would stop it at the start, without opening a connection.
     package func check(readFile: (String) -> [UInt8]?) throws { try options.check(readFile: readFile) }
 
+    /// Of the ``variants``, in their order.
+    package static var ids: [String] { types.map { $0.id } }
+
     static func id(of node: YAMLNode) -> String { types[index(of: node)].id }
 
     static let fieldType = Variant.type("an authenticator", among: variants) { variants[index(of: $0)] }

@@ -13,7 +13,8 @@ final class PasswordAuthenticator: Authenticator {
 
         init(_ keys: KeySection) {
             self = keys.declare(
-                "user_id_type", FieldType<UserID>.choice, default: .username, doc: "The field that identifies a user.")
+                "user_id_type", FieldType<UserID>.choice.with(.prominent), default: .username,
+                doc: "The field that identifies a user.")
         }
     }
 

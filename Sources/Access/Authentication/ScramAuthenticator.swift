@@ -12,7 +12,7 @@ final class ScramAuthenticator: Authenticator {
 
         init(_ keys: KeySection) {
             let algorithm = keys.declare(
-                "algorithm", .choice("sha256", "sha512"), default: "sha256",
+                "algorithm", FieldType<String>.choice("sha256", "sha512").with(.prominent), default: "sha256",
                 doc: "The hash function; the Authentication Method is SCRAM-SHA-256 or SCRAM-SHA-512.")
             digest = algorithm == "sha256" ? .sha256 : .sha512
             iterations = keys.declare(

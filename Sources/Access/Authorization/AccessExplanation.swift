@@ -14,9 +14,8 @@ package struct AccessExplanation: Sendable {
     /// Why a database's rows could not be read, which denies.
     package private(set) var error: String?
 
-    /// Asks the active sources without counting or caching their decisions. Blocks while a service is asked.
-    package init(_ client: ClientAccess, _ question: AccessQuestion, _ access: AccessControl) {
-        let chain = access.authorizationChain
+    /// Asks the sources without counting or caching their decisions. Blocks while a service is asked.
+    package init(_ client: ClientAccess, _ question: AccessQuestion, _ chain: AuthorizationChain) {
         switch question.withRequest({ chain.decide(client, $0, isCounted: false) }) {
         case .decided(let decision): self.decision = decision
         case .asks(let index): decision = Self.ask(index, of: chain, client, question)

@@ -22,6 +22,9 @@ package final class AuthorizationChain: Sendable {
         links.compactMap { if case .remote(let authorizer) = $0.instance { authorizer.poolSize } else { nil } }.min()
     }
 
+    /// Why the first failing source's service could not be used the last time.
+    package var problem: String? { links.compactMap { $0.member?.problem }.first }
+
     /// Rules that came with the client are asked first. [EMQX authz: client_info]
     /// - Parameter isCounted: false for an operator's question, like that of ``ask(_:_:_:isCounted:_:)``.
     package func decide(_ client: ClientAccess, _ request: AccessRequest, isCounted: Bool = true) -> Step {

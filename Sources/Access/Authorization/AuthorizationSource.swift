@@ -37,7 +37,8 @@ struct FileSourceOptions: SourceType {
     init(_ keys: KeySection) {
         let path = Field("path", .nonEmptyString, doc: "A YAML file with \"rules\", or EMQX's `acl.conf`.")
         let rules = Field(
-            "rules", FieldType<YAMLNode>.any, doc: "Inline rules: a list, or the text of an `acl.conf`.")
+            "rules", FieldType<YAMLNode>.any, doc: "Inline rules: a list, or the text of an `acl.conf`."
+        ).with(.prominent, .multiline)
         keys.check { values, context in
             if (values[path] == nil) == (values[rules] == nil) {
                 context.report(values.node.problem(.missingKey, "a file source needs either \"path\" or \"rules\""))

@@ -1,4 +1,4 @@
-import ConfigSchema
+package import ConfigSchema
 package import JSONTree
 
 /// Lists the entries of one chain, and turns the API's requests into changes of the ``ChainTable``. The configuration's
@@ -41,7 +41,7 @@ package struct ChainEditor: Sendable {
     package func create(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> (
         id: String, change: ChainTable.Change
     ) {
-        let definition = try Self.normalized(definition).restoringSecrets(of: nil, shown: nil)
+        let definition = try withSecrets(definition, of: nil)
         let id = try validate(definition, mayReadFiles: mayReadFiles)
         let change: ChainTable.Change = { definitions throws(AccessFailure) in
             guard !entries(of: definitions).contains(where: { $0.id == id }) else {
@@ -59,11 +59,7 @@ package struct ChainEditor: Sendable {
     package func replace(_ id: String, with definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure)
         -> ChainTable.Change
     {
-        let definitions = table.definitions
-        let stored = definitions.entries[kind, default: []][try index(of: id, in: definitions)].definition
-        let shown = Self.shown(stored)
-        let isMoved = EntryKeys.destinations.contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
-        let definition = try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
+        let definition = try withSecrets(definition, of: id)
         let newID = try validate(definition, mayReadFiles: mayReadFiles)
         guard newID == id else {
             throw AccessFailure("the \(noun) \(id) cannot be changed to \(newID); create that one instead")
@@ -120,6 +116,46 @@ package struct ChainEditor: Sendable {
         }
     }
 
+    /// The errors in a draft's keys. It is not started, so a change may find more.
+    package func problems(in draft: JSONValue) throws(AccessFailure) -> [ConfigProblem] {
+        let definition = Self.normalized(draft)
+        guard kind == .authentication else { return try SourceSettings.problems(in: definition) }
+        return try AuthenticatorSettings.problems(in: definition)
+    }
+
+    /// A chain that consists of an entry that is not stored. It stops when it is released.
+    /// - Parameter id: of the stored entry whose secrets the masks stand for.
+    package func authenticationChain(of draft: JSONValue, replacing id: String?, mayReadFiles: Bool)
+        throws(AccessFailure) -> AuthenticationChain
+    {
+        assert(kind == .authentication, "The editor has the stored authenticators.")
+        var definition = try withSecrets(draft, of: id)
+        definition["enable"] = nil
+        let link = try startAuthenticator(definition, mayReadFiles: mayReadFiles).link
+        return AuthenticationChain(link.map { [$0] } ?? [], pool: resources.hashing)
+    }
+
+    /// Like ``authenticationChain(of:replacing:mayReadFiles:)``.
+    package func authorizationChain(
+        of draft: JSONValue, replacing id: String?, mayReadFiles: Bool, settings: AuthorizationSettings
+    ) throws(AccessFailure) -> AuthorizationChain {
+        assert(kind == .authorization, "The editor has the stored sources.")
+        var definition = try withSecrets(draft, of: id)
+        definition["enable"] = nil
+        let link = try startSource(definition, mayReadFiles: mayReadFiles).link
+        return AuthorizationChain(link.map { [$0] } ?? [], settings)
+    }
+
+    /// - Parameter id: of the stored entry whose secrets the masks stand for.
+    private func withSecrets(_ definition: JSONValue, of id: String?) throws(AccessFailure) -> JSONValue {
+        guard let id else { return try Self.normalized(definition).restoringSecrets(of: nil, shown: nil) }
+        let definitions = table.definitions
+        let stored = definitions.entries[kind, default: []][try index(of: id, in: definitions)].definition
+        let shown = Self.shown(stored)
+        let isMoved = EntryKeys.destinations.contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
+        return try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
+    }
+
     private func entries(of definitions: ChainDefinitions) -> [Entry] {
         definitions.merged(kind, with: configured) {
             Entry(id: $0.id, definition: Self.shown($0.definition), isFromFile: false)
@@ -134,26 +170,38 @@ package struct ChainEditor: Sendable {
     /// Starts the entry once, so that what it cannot do here is refused before it is stored.
     /// - Returns: its id.
     private func validate(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> String {
-        func checkFiles(_ settings: (some EntrySettings)?) throws(AccessFailure) {
-            guard let path = settings?.files.first, !mayReadFiles else { return }
-            throw AccessFailure(
-                "it uses the node's file \(path)\nNext: send the file's content, or set dashboard.allow_host_access",
-                .forbidden)
-        }
-        guard kind == .authentication else {
-            let (id, settings) = try SourceSettings.read(definition)
-            try checkFiles(settings)
-            if let settings { _ = SourceLink(id: id, try settings.options.make(resources)) }
-            return id
-        }
+        guard kind == .authentication else { return try startSource(definition, mayReadFiles: mayReadFiles).id }
+        return try startAuthenticator(definition, mayReadFiles: mayReadFiles).id
+    }
+
+    /// - Returns: no link for a disabled entry, like the next.
+    private func startSource(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> (
+        id: String, link: SourceLink?
+    ) {
+        let (id, settings) = try SourceSettings.read(definition)
+        guard let settings else { return (id, nil) }
+        if !mayReadFiles { try Self.requireNoFiles(settings) }
+        return (id, SourceLink(id: id, try settings.options.make(resources)))
+    }
+
+    private func startAuthenticator(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> (
+        id: String, link: AuthenticatorLink?
+    ) {
         let (id, settings) = try AuthenticatorSettings.read(definition)
-        guard settings?.builtInUsers?.bootstrap == nil else {
+        guard let settings else { return (id, nil) }
+        guard settings.builtInUsers?.bootstrap == nil else {
             throw AccessFailure(
                 "bootstrap_file belongs in the configuration\nNext: POST /authentication/\(id)/import_users")
         }
-        try checkFiles(settings)
-        if let settings { _ = AuthenticatorLink(id: id, try settings.options.make(resources)) }
-        return id
+        if !mayReadFiles { try Self.requireNoFiles(settings) }
+        return (id, AuthenticatorLink(id: id, try settings.options.make(resources)))
+    }
+
+    private static func requireNoFiles(_ settings: some EntrySettings) throws(AccessFailure) {
+        guard let path = settings.files.first else { return }
+        throw AccessFailure(
+            "it uses the node's file \(path)\nNext: send the file's content, or set dashboard.allow_host_access",
+            .forbidden)
     }
 
     /// Without what responses add, and without the file that EMQX names by default.

@@ -38,6 +38,13 @@ extension EntrySettings {
         guard let entry = fieldType.read(node, &context) else { throw AccessFailure(context.problems) }
         return (id(of: node), Self(entry))
     }
+
+    /// What ``read(_:)`` finds, each with its place.
+    static func problems(in definition: JSONValue) throws(AccessFailure) -> [ConfigProblem] {
+        var context = ReadContext(path: ["definition"])
+        _ = fieldType.read(try YAMLNode(definition: definition), &context)
+        return context.problems.filter { $0.severity == .error }
+    }
 }
 
 extension YAMLNode {

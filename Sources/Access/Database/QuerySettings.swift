@@ -44,7 +44,9 @@ struct QueryText: Sendable {
             ? "The first row needs `password_hash` or `password`; `salt` and `is_superuser` are optional."
             : "Rows must have `permission`, `action` and `topic`, and may have `qos` and `retain`."
         return QueryText(
-            key: "query", text: keys.declare("query", .nonEmptyString, .required, doc: doc), purpose: purpose)
+            key: "query",
+            text: keys.declare("query", FieldType<String>.nonEmptyString.with(.multiline), .required, doc: doc),
+            purpose: purpose)
     }
 }
 

@@ -13,7 +13,8 @@ struct HTTPAccessSettings: Sendable {
     var tls: ClientTLSSettings
 
     init(_ keys: KeySection) {
-        method = keys.declare("method", FieldType<Method>.choice, default: .post, doc: "The HTTP method.")
+        method = keys.declare(
+            "method", FieldType<Method>.choice.with(.prominent), default: .post, doc: "The HTTP method.")
         url = keys.declare(
             "url", .url(.nonEmptyString).with(.destination), .required,
             doc: "An http:// or https:// URL; the path may have placeholders.")
@@ -21,7 +22,8 @@ struct HTTPAccessSettings: Sendable {
             ($0.name, $0.value)
         }
         body = keys.declare(
-            "body", .headers, default: [], doc: "Request fields with placeholders; sent as the query with `get`."
+            "body", FieldType<[Named<String>]>.headers.with(.prominent), default: [],
+            doc: "Request fields with placeholders; sent as the query with `get`."
         ).map { ($0.name, $0.value) }
         timeout = keys.declare(
             "request_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5), doc: "The timeout."

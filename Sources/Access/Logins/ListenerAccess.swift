@@ -4,7 +4,7 @@ package struct ListenerAccess: Sendable {
     /// False with `enable_authn: false`.
     let asksAuthenticators: Bool
     /// It is on loopback, or has `allow_anonymous`.
-    let mayBeOpen: Bool
+    package let mayBeOpen: Bool
     let usesTLS: Bool
     /// The enabled ones of its own list, which replace the node's.
     let authenticators: [AuthenticatorSettings]

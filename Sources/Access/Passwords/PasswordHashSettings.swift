@@ -24,17 +24,28 @@ package struct PasswordHashSettings: Sendable {
         self.name = keys.declare(name)
         isNamed = keys.isSet(name.name)
         saltPosition = keys.declare(
-            "salt_position", FieldType<SaltPosition>.choice, default: .prefix,
-            doc: "The position of the salt, for plain digests.")
-        function = keys.declare("mac_fun", FieldType<MACFunction>.choice, default: .sha256, doc: "The pbkdf2 digest.")
-        iterations = keys.declare("iterations", .int(1...10_000_000), default: 10_000, doc: "pbkdf2 iterations.")
-        length = keys.declare("dk_length", .int(16...128), doc: "The pbkdf2 key length in bytes.")
-        bcryptCost = keys.declare("salt_rounds", .int(4...16), default: 10, doc: "The bcrypt cost factor.")
+            Field(
+                "salt_position", FieldType<SaltPosition>.choice, default: .prefix,
+                doc: "The position of the salt, for plain digests."
+            ).only(when: name, is: "plain", "md5", "sha", "sha256", "sha512"))
+        function = keys.declare(
+            Field("mac_fun", FieldType<MACFunction>.choice, default: .sha256, doc: "The pbkdf2 digest.").only(
+                when: name, is: "pbkdf2"))
+        iterations = keys.declare(
+            Field<Int>("iterations", .int(1...10_000_000), default: 10_000, doc: "pbkdf2 iterations.").only(
+                when: name, is: "pbkdf2"))
+        length = keys.declare(
+            Field<Int?>("dk_length", .int(16...128), doc: "The pbkdf2 key length in bytes.").only(
+                when: name, is: "pbkdf2"))
+        bcryptCost = keys.declare(
+            Field<Int>("salt_rounds", .int(4...16), default: 10, doc: "The bcrypt cost factor.").only(
+                when: name, is: "bcrypt"))
         let rounds = Field("rounds", .int(2...(1 << 24)), default: 16_384, doc: "The scrypt parameter N.")
-        scryptRounds = keys.declare(rounds, emqx: .absent)
+        scryptRounds = keys.declare(rounds.only(when: name, is: "scrypt"), emqx: .absent)
         let blockSize = Field("block_size", .int(1...64), default: 8, doc: "The scrypt parameter r.")
-        scryptBlockSize = keys.declare(blockSize, emqx: .absent)
-        scryptParallelism = keys.declare("parallelism", .int(1...64), default: 1, emqx: .absent, doc: "scrypt's p.")
+        scryptBlockSize = keys.declare(blockSize.only(when: name, is: "scrypt"), emqx: .absent)
+        let parallelism = Field("parallelism", .int(1...64), default: 1, doc: "scrypt's p.")
+        scryptParallelism = keys.declare(parallelism.only(when: name, is: "scrypt"), emqx: .absent)
         keys.check { values, context in
             let count = values[rounds]
             if values[name] == .scrypt, count & (count - 1) != 0 || count * values[blockSize] * 128 > 256 << 20 {

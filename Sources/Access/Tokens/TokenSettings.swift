@@ -28,7 +28,8 @@ struct TokenSettings: Sendable {
     var tls: ClientTLSSettings
 
     init(_ keys: KeySection) {
-        place = keys.declare("from", FieldType<Place>.choice, default: .password, doc: "The field with the token.")
+        place = keys.declare(
+            "from", FieldType<Place>.choice.with(.prominent), default: .password, doc: "The field with the token.")
         keepsUsername = keys.declare(
             "keep_token_as_username", .bool, default: false, emqx: .absent,
             doc:
@@ -36,16 +37,21 @@ struct TokenSettings: Sendable {
         )
         let algorithm = Field(
             "algorithm", FieldType<Algorithm>.choice, default: .hmac,
-            doc: "HS256, HS384, HS512 with a secret; RS256, RS384, RS512, ES256, ES384 with a public key.")
+            doc: "HS256, HS384, HS512 with a secret; RS256, RS384, RS512, ES256, ES384 with a public key."
+        ).with(.prominent)
         self.algorithm = keys.declare(algorithm)
-        let useJWKS = Field("use_jwks", .bool, default: false, doc: "Whether the keys come from a JWK set.")
+        let useJWKS = Field("use_jwks", .bool, default: false, doc: "Whether the keys come from a JWK set.").with(
+            .prominent)
         let usesKeySet = keys.declare(useJWKS)
-        let secret = Field("secret", .secret, doc: "The HMAC secret.")
+        let secret = Field("secret", .secret, doc: "The HMAC secret.").only(
+            when: algorithm, is: Algorithm.hmac.rawValue)
         self.secret = keys.declare(secret)
         secretIsBase64 = keys.declare("secret_base64_encoded", .bool, default: false, doc: "The secret is Base64.")
         let publicKey = Field("public_key", .nonEmptyString, doc: "The key as PEM text, or the path of a PEM file.")
+            .with(.prominent, .multiline).only(when: algorithm, is: Algorithm.publicKey.rawValue)
         self.publicKey = keys.declare(publicKey)
         let endpoint = Field("endpoint", .url(.nonEmptyString).with(.destination), doc: "The JWK set: a URL or a file.")
+            .with(.prominent).only(when: useJWKS, is: "true")
         let location = keys.declare(endpoint)
         keySet = usesKeySet ? location : nil
         refreshInterval = keys.declare(

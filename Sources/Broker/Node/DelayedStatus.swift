@@ -46,6 +46,11 @@ extension BrokerNode {
         MessageID(hex: id).flatMap(delayed.message).map(DelayedStatus.init)
     }
 
+    /// A copy; nil if there is no such message.
+    package func delayedPayload(id: String) -> [UInt8]? {
+        MessageID(hex: id).flatMap(delayed.message).map { MessageStatus($0.message, withPayload: true).payload }
+    }
+
     /// - Parameter text: a message's identity as ``DelayedStatus/id`` gives it, or a topic.
     /// Blocks; not for a shard's thread.
     /// - Returns: how many messages were deleted.

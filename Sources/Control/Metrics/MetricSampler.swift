@@ -70,8 +70,8 @@ final class MetricSampler: Sendable {
 
     func stop() { queue.sync { state.withLock { $0.isStopped = true } } }
 
-    /// - Parameter key: one of ``messageKeys``, `rule:<id>`, `sink:<id>`, `delivered:<sink id>`, `authentication:<index>` or
-    ///   `authorization:<index>`.
+    /// - Parameter key: one of ``messageKeys``, `rule:<id>`, `sink:<id>`, `delivered:<sink id>`, `source:<id>`,
+    ///   `authentication:<index>` or `authorization:<index>`.
     func rates(_ key: String) -> Rates { state.withLock { $0.counters[key]?.rates ?? Rates() } }
 
     /// Of one core, between the last two readings; nil before the first.
@@ -141,6 +141,7 @@ final class MetricSampler: Sendable {
             totals["sink:\(sink.id)"] = sink.counters.received
             totals["delivered:\(sink.id)"] = sink.counters.success
         }
+        for source in rules.sourceStatuses { totals["source:\(source.id)"] = source.received }
         for entry in access.statuses {
             let counts = entry.counts.totals
             totals[entry.name] = counts.allowed + counts.denied + counts.unmatched

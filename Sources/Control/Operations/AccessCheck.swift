@@ -39,7 +39,12 @@ package enum AccessCheck {
         @Nullable package var username: String?
     }
 
-    static let all: [any AnyControlOperation] = [check, checkHere]
+    package struct DraftRequest: ControlMessage {
+        package var draft: ChainOperations.Draft
+        package var request: Request
+    }
+
+    static let all: [any AnyControlOperation] = [check, checkHere, checkDraft]
 
     /// For administrators, because it may send a request to an authorization service.
     package static let check = ControlOperation<Request, Result>.query("access.check", .administer) {
@@ -53,25 +58,41 @@ package enum AccessCheck {
         let question = try question(request, clients)
         let isDescribed = request.username != nil || request.peerhost != nil
         let session = isDescribed ? nil : try clients.identity(of: request.clientid)
-        let client = try session ?? described(request, access)
-        var result = Result(allowed: false, source: "banned", fromSession: session != nil, username: client.username)
+        let isSuperuser = access.isSuperuser(clientID: request.clientid, username: request.username)
+        let client = try session ?? described(request, isSuperuser: isSuperuser)
         let now = Int64(plane.node.runtime.unixSeconds)
         if access.bans.isBanned(
             clientID: client.clientID, username: client.username, peerHost: client.peerHost, now: now)
         {
-            return result
+            return Result(allowed: false, source: "banned", fromSession: session != nil, username: client.username)
         }
-        let explanation = AccessExplanation(client, question, access)
-        result.allowed = explanation.decision.isAllowed
-        result.source = explanation.decision.source.rawValue
-        result.failed = explanation.decision.isFailure
-        result.error = explanation.error
-        result.subjectKind = explanation.subject?.kind
-        result.subject = explanation.subject?.value
-        result.ruleNumber = explanation.number
-        result.rule = explanation.rule
-        return result
+        let explanation = AccessExplanation(client, question, access.authorizationChain)
+        return result(explanation, for: client, fromSession: session != nil)
     }.slow
+
+    /// Asks only a source that is not stored, about a client that is no superuser. Audited, because it may send a secret to a
+    /// service.
+    private static let checkDraft = ControlOperation<DraftRequest, Result>.change("access.check-draft") {
+        plane, caller, test in
+        let (access, request) = (plane.access.access, test.request)
+        let question = try question(request, ClientAdministration(plane.node))
+        let client = try described(request, isSuperuser: false)
+        let chain = try access.editor(of: .authorization).authorizationChain(
+            of: test.draft.definition, replacing: test.draft.id, mayReadFiles: caller.hasHostAccess,
+            settings: access.authorizationChain.settings)
+        var answer = result(AccessExplanation(client, question, chain), for: client, fromSession: false)
+        if answer.failed { answer.error = answer.error ?? chain.problem }
+        return answer
+    }
+
+    private static func result(_ explanation: AccessExplanation, for client: ClientAccess, fromSession: Bool) -> Result
+    {
+        Result(
+            allowed: explanation.decision.isAllowed, source: explanation.decision.source.rawValue,
+            failed: explanation.decision.isFailure, error: explanation.error, subjectKind: explanation.subject?.kind,
+            subject: explanation.subject?.value, ruleNumber: explanation.number, rule: explanation.rule,
+            fromSession: fromSession, username: client.username)
+    }
 
     private static func question(_ request: Request, _ clients: ClientAdministration) throws -> AccessQuestion {
         let action: AccessAction = request.action == .publish ? .publish : .subscribe
@@ -89,12 +110,12 @@ package enum AccessCheck {
         }
     }
 
-    private static func described(_ request: Request, _ access: AccessControl) throws(ControlError) -> ClientAccess {
+    private static func described(_ request: Request, isSuperuser: Bool) throws(ControlError) -> ClientAccess {
         guard request.peerhost.map({ NetworkAddress($0) != nil }) ?? true else {
             throw ControlError(.rejected, "peerhost must be an IP address")
         }
         return ClientAccess(
             clientID: request.clientid, username: request.username, peerHost: request.peerhost ?? "",
-            isSuperuser: access.isSuperuser(clientID: request.clientid, username: request.username))
+            isSuperuser: isSuperuser)
     }
 }

@@ -28,6 +28,18 @@ package enum ChainOperations {
         }
     }
 
+    /// An entry that is tried without being stored.
+    package struct Draft: ControlMessage {
+        /// Of the stored entry whose secrets the masks stand for.
+        package var id: String?
+        package var definition: JSONValue
+    }
+
+    package struct Checked: ControlMessage {
+        /// Each is a ``FieldProblem``.
+        package var problems: [JSONValue]
+    }
+
     /// With either `position` and the entry's id, or `order`.
     package struct MoveRequest: ControlMessage {
         package var entry: Selection
@@ -44,13 +56,20 @@ package enum ChainOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, put, delete, move, settings, changeSettings, clearCache, clearClientCache,
+        list, check, put, delete, move, settings, changeSettings, clearCache, clearClientCache,
     ]
 
     /// In the order in which they are asked, without secrets.
     package static let list = ControlOperation<Selection, [JSONValue]>.query("chains.list") { plane, _, selection in
         let editor = plane.access.access.editor(of: selection.kind)
         return try (selection.id.map { [try editor.entry($0)] } ?? editor.entries).map { json($0, selection.kind) }
+    }
+
+    /// The errors in a draft's keys, for a form. Nothing is started or stored.
+    package static let check = ControlOperation<PutRequest, Checked>.query("chains.check", .administer) {
+        plane, _, request in
+        let editor = plane.access.access.editor(of: request.entry.kind)
+        return Checked(problems: FieldProblem.all(in: try editor.problems(in: request.definition)).map(\.json))
     }
 
     /// Creates an entry, or replaces the one with the given id.

@@ -124,7 +124,14 @@ package enum MessageOperations {
         @Nullable package var fromUsername: String?
         package var publishAt: String
         package var expectedAt: String
+        /// Seconds.
         package var delayedInterval: Int
+        /// Seconds; nil from a node of version 0.3.
+        package var delayedRemaining: Int?
+        /// In base64; only where one message is asked for.
+        package var payload: String?
+        /// With the payload of a typed topic.
+        package var payloadDecoded: DecodedPayload?
     }
 
     package struct Exclusive: ControlMessage {
@@ -274,15 +281,7 @@ package enum MessageOperations {
     }
 
     package static let delayed = ControlOperation<Empty, [Delayed]>.query("delayed.list") { plane, _, _ in
-        plane.node.delayedMessages.map {
-            Delayed(
-                msgid: $0.id, node: plane.node.name, topic: $0.topic, qos: $0.qos, retain: $0.isRetained,
-                payloadBytes: $0.payloadBytes,
-                fromClientid: $0.clientID, fromUsername: $0.username,
-                publishAt: Timestamp.rfc3339(milliseconds: $0.publishedAt),
-                expectedAt: Timestamp.rfc3339(milliseconds: $0.expectedAt),
-                delayedInterval: Int(($0.expectedAt - $0.publishedAt) / 1000))
-        }
+        plane.node.delayedMessages.map { Delayed($0, on: plane.node) }
     }.unredacted
 
     /// By message id or topic.

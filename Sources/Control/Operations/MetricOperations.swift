@@ -7,6 +7,8 @@ package struct DeciderRecord: ControlMessage {
     package var id: String
     /// Why it cannot be reached.
     package var problem: String?
+    /// Why a stored row cannot be read, which concerns only that row's clients.
+    package var rowProblem: String?
     package var allowed: Int
     package var denied: Int
     package var unmatched: Int
@@ -103,6 +105,7 @@ package enum MetricOperations {
                 let counts = entry.counts.totals
                 return DeciderRecord(
                     id: (entry.listener.map { "listener:\($0):" } ?? "") + entry.id, problem: entry.problem,
+                    rowProblem: entry.rowProblem,
                     allowed: counts.allowed, denied: counts.denied, unmatched: counts.unmatched,
                     rates: plane.monitor.rates(entry.name))
             }

@@ -60,8 +60,9 @@ package enum NodeOperations {
         package var maxConnsPerAddress: JSONValue
         package var refused: Int
         package var refusedByAddress: Int
-        /// Nil from version 0.3.
+        /// Nil from version 0.3, and so are the details.
         package var login: LoginRecord?
+        package var details: ListenerDetails?
         /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
         package var health: Health?
     }
@@ -134,12 +135,13 @@ package enum NodeOperations {
 
     package static let listeners = ControlOperation<Empty, [Listener]>.query("listeners") { plane, _, _ in
         func limit(_ count: Int) -> JSONValue { count == .max ? "infinity" : .integer(count) }
+        let configured = plane.settings.active.listeners
         return plane.node.listeners.map {
             Listener(
                 id: $0.id, listenOn: $0.address, running: $0.isRunning, currentConn: $0.current,
                 maxConns: limit($0.max),
                 maxConnsPerAddress: limit($0.maxPerAddress), refused: $0.refused, refusedByAddress: $0.refusedByAddress,
-                login: LoginRecord($0))
+                login: LoginRecord($0), details: ListenerDetails($0, among: configured))
         }
     }
 

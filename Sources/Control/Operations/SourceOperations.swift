@@ -15,6 +15,8 @@ package struct SourceRecord: ControlMessage {
     package var sessionsLost: Int?
     /// The enabled rules that read it.
     package var rules: [String]
+    /// Messages per second, over the last five seconds. Nil from a node of version 0.3.
+    package var rate: Double?
 }
 
 package enum SourceOperations {
@@ -25,7 +27,7 @@ package enum SourceOperations {
             SourceRecord(
                 id: $0.id, connector: $0.connectorID, status: $0.status, statusReason: $0.reason, received: $0.received,
                 dropped: $0.dropped, sessionsLost: $0.lostSessions,
-                rules: $0.rules)
+                rules: $0.rules, rate: plane.monitor.rates("source:\($0.id)").current)
         }
     }
 }

@@ -32,7 +32,7 @@ package enum RuleForms {
         .array((keys.items ?? []).map { $0["name"]?.string == path ? $0.overlaid(by: ["prefix": "files/"]) : $0 })
     }
 
-    private static func described(_ fields: [any ConfigField]) -> JSONValue {
+    static func described(_ fields: [any ConfigField]) -> JSONValue {
         var names: Set<String> = []
         return .array(fields.filter { $0.noEffect == nil && names.insert($0.name).inserted }.compactMap(described))
     }

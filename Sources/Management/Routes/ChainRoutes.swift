@@ -43,6 +43,16 @@ enum ChainRoutes {
         .get("/authentication/{id}/status", "Show an authenticator's counters") {
             try status($0, id: $0["id"], of: \.authentication, names: ("success", "failed"))
         },
+        .send(
+            .post, "/authentication/check", "Show whether this node accepts a login, and which authenticator decides",
+            body: LoginCheck.Request.self
+        ) { request, login -> LoginCheck.Result in
+            try request.rejectMembers(except: ["clientid", "username", "password", "peerhost", "listener", "draft"])
+            return try request.run(LoginCheck.check, login)
+        }.with(\.isStrict, true),
+        .get("/access_forms", "Describe the keys of each type of authenticator and authorization source") { _ in
+            ChainForms.all
+        },
     ]
 
     static let sources: [Route] = [

@@ -12,8 +12,11 @@ enum ListenerRoutes {
     struct NodeListener: ControlMessage {
         var node: String
         var status: ListenerState
-        /// Nil for a node of version 0.3, and in a summary by type.
+        /// Nil in a summary by type.
+        var bind: String?
+        /// Nil for a node of version 0.3 and in a summary by type, and so are the details.
         var login: LoginRecord?
+        var details: ListenerDetails?
     }
     /// Of all nodes.
     struct Login: ControlMessage {
@@ -87,7 +90,8 @@ enum ListenerRoutes {
                     node: $0.node,
                     status: .init(
                         running: $0.listener.running, currentConnections: $0.listener.currentConn,
-                        maxConnections: $0.listener.maxConns), login: $0.listener.login)
+                        maxConnections: $0.listener.maxConns), bind: $0.listener.listenOn, login: $0.listener.login,
+                    details: $0.listener.details)
             }
             let total = ListenerState(sum: nodes.map(\.status))
             return Listener(

@@ -10,7 +10,7 @@ enum MessageRoutes {
 
     private typealias Messages = MessageOperations
 
-    static let all = publishing + topics + retained + payloads + [TailStream.route]
+    static let all = publishing + topics + retained + DelayedRoutes.all + payloads + [TailStream.route]
 
     private static let publishing: [Route] = [
         publish(

@@ -19,6 +19,7 @@ enum SourceRoutes {
         [
             "received": .integer(records.map(\.received).reduce(0, +)),
             "dropped": .integer(records.compactMap(\.dropped).reduce(0, +)),
+            "rate": .number(records.compactMap(\.rate).reduce(0, +)),
             "sessions_lost": .integer(records.compactMap(\.sessionsLost).reduce(0, +)),
         ]
     }
