@@ -25,6 +25,8 @@ const SCREENS = new Map([
   ["deliveries", ["actions", "actions", "action"]],
   ["new-webhook", ["actions", "new-action"]],
   ["new-action", ["actions", "new-action"]],
+  ["sources", ["sources", "sources", "source"]],
+  ["new-source", ["sources", "source"]],
   ["messages", ["messages", "messages", "message"]],
   ["archives", ["messages", "archives"]],
   ["new-archive", ["messages", "new-action"]],

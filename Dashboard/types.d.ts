@@ -620,7 +620,7 @@ interface Listener {
   bind: string;
   status: ListenerStatus;
   login: { state: NodeLogin["state"] | "unknown"; unknown_nodes: string[] };
-  node_status: { node: string; status: ListenerStatus; login?: NodeLogin }[];
+  node_status: NodeListener[];
 }
 interface AuditEntry {
   time: string;

@@ -1,59 +1,119 @@
-// Where devices connect.
+// Where devices connect, and a command that each listener accepts.
 
-import { get } from "../core/api.js";
+import { get, operate } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { shellWord } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { codeBlock } from "./code.js";
 import { liveRegion } from "./states.js";
 
+/** @typedef {{ listener: Listener, on: NodeListener, host: string }} Address */
+
 /** @type {Record<string, string>} */
 const SCHEMES = { tcp: "mqtt", ssl: "mqtts", ws: "ws", wss: "wss" };
+const ALL_INTERFACES = ["", "0.0.0.0", "[::]", "::"];
 
-/**
- * A listener on all interfaces is taken to be reachable under the dashboard's host name.
- * @param {Listener} listener
- */
-export function addressOf({ type, bind }) {
-  const [, bound = "", port = bind] = /^(.*):(\d+)$/.exec(bind) ?? [];
-  const host = ["", "0.0.0.0", "[::]", "::"].includes(bound) ? location.hostname : bound;
-  return {
-    host,
-    port,
-    url: `${SCHEMES[type] ?? type}://${host}:${port}`,
-    isLoopback: /^(127\.|\[?::1\]?$)/.test(bound),
-  };
+/** @param {string} bind */
+function parts(bind) {
+  if (bind.startsWith("unix:")) return { path: bind.slice("unix:".length), host: "", port: "" };
+  const [, host = "", port = bind] = /^(.*):(\d+)$/.exec(bind) ?? [];
+  return { path: "", host, port };
 }
 
-/** @param {Listener[]} listeners */
-function view(listeners) {
-  const running = listeners.filter(({ node_status: nodes }) => nodes.some(({ status }) => status.running));
-  if (!running.length) return h("p", {}, t("No listener is running."));
-  const addresses = running.map(addressOf);
-  const plain = addresses[running.findIndex(({ type }) => type === "tcp")];
+/**
+ * @param {Listener} listener
+ * @param {NodeListener} on
+ * @param {string} [host] instead of the one that it is bound to
+ */
+export function boundURL({ type }, { bind, details }, host = parts(bind).host) {
+  const { path, port } = parts(bind);
+  return path ? bind : `${SCHEMES[type] ?? type}://${host}:${port}${details?.websocket_path ?? ""}`;
+}
+
+/**
+ * On the dashboard's node if it listens there, and else on another. All interfaces are taken to be reachable under the
+ * dashboard's host name, or under the host in the other node's name.
+ * @param {Listener} listener
+ * @param {string} self
+ * @returns {Address[]} empty if it is stopped everywhere
+ */
+function addressOf(listener, self) {
+  const running = listener.node_status.filter(({ status }) => status.running);
+  const on = running.find(({ node }) => node === self) ?? running[0];
+  if (!on) return [];
+  const { host } = parts(on.bind);
+  const machine = on.node === self ? location.hostname : on.node.replace(/^.*@/, "");
+  return [{ listener, on, host: ALL_INTERFACES.includes(host) ? machine : host }];
+}
+
+/**
+ * The options of mosquitto_pub for the first authenticator that it can satisfy.
+ * @param {NodeLogin} login
+ * @param {Definition[]} authenticators the node's
+ * @returns {string[] | null} null if there is none
+ */
+function credentials({ state, reason, authenticators: ids }, authenticators) {
+  if (state === "open") return [];
+  const id = ids.find((each) => /^(password_based|jwt)/.test(each));
+  if (!id) return null;
+  const settings = reason === "node_authenticators" ? authenticators.find((each) => each.id === id) : undefined;
+  if (id === "jwt") return [settings?.from === "username" ? "-u TOKEN" : "-u USER -P TOKEN"];
+  return [settings?.user_id_type === "clientid" ? "-i USER -u USER -P PASSWORD" : "-u USER -P PASSWORD"];
+}
+
+/**
+ * A command that the listener accepts, or why there is none.
+ * @param {Address} address
+ * @param {Definition[]} authenticators
+ */
+function instructions({ listener: { type }, on: { bind, login, details }, host }, authenticators) {
+  const note = (/** @type {string} */ text) => h("small", { class: "muted" }, text);
+  if (!login || !details) return note(t("Its node has an older version, which does not say what a client needs."));
+  if (login.state === "closed") return note(t("It refuses every client until there is an authenticator."));
+  if (details.proxy_protocol === "on") return note(t("It accepts only connections from a proxy. Connect to the proxy's address."));
+  if (details.websocket_path !== undefined) return note(t("Connect with an MQTT client that speaks WebSocket."));
+  const [usesTLS, { path, port }] = [type === "ssl", parts(bind)];
+  const options = credentials(login, authenticators);
+  const isByCertificate = !options && usesTLS && login.authenticators.includes("client_certificate");
+  if (!options && !isByCertificate) return note(t("It needs a client with SCRAM, or a client certificate from a proxy."));
+  const words = [
+    "mosquitto_pub",
+    path ? `--unix ${shellWord(path)}` : `-h ${shellWord(host.replace(/^\[(.*)\]$/, "$1"))} -p ${port}`,
+    usesTLS && "--cafile ca.pem",
+    (details.needs_client_certificate || isByCertificate) && "--cert client.pem --key client.key",
+    ...(options ?? []),
+    "-t demo/hello -m hello",
+  ];
   return [
+    codeBlock(words.filter(Boolean).join(" ")),
+    usesTLS && note(t("ca.pem is the CA that signed the listener's certificate. The host must be a name in that certificate.")),
+  ];
+}
+
+/** @param {[Listener[], Definition[], { node: string }]} answers */
+function view([listeners, authenticators, { node: self }]) {
+  const addresses = listeners.flatMap((listener) => addressOf(listener, self));
+  if (!addresses.length) return h("p", {}, t("No listener is running."));
+  const isLocal = (/** @type {Address} */ { on }) => /^(127\.|\[?::1\]?:\d+$|unix:)/.test(on.bind);
+  const isProxied = addresses.some(({ on }) => on.details?.proxy_protocol === "on");
+  const item = (/** @type {Address} */ address) =>
     h(
       "div",
-      { class: "row" },
-      addresses.map(({ url }) => h("code", {}, url)),
-    ),
-    plain &&
-      codeBlock(
-        `mosquitto_pub -h ${shellWord(plain.host)} -p ${plain.port} -u USER -P PASSWORD -t demo/hello -m hello`,
-      ),
-    h(
-      "small",
-      { class: "muted" },
-      addresses.every(({ isLoopback }) => isLoopback)
-        ? t(
-            "Only the broker's own machine reaches these addresses. For other machines, require a login, then set a listener's bind in sluice.yaml and restart.",
-          )
-        : t("Behind a load balancer, use its address instead."),
-    ),
-  ];
+      { class: "stack tight" },
+      h("div", {}, h("code", { class: "wrap" }, boundURL(address.listener, address.on, address.host))),
+      instructions(address, authenticators),
+    );
+  const advice = addresses.every(isLocal)
+    ? t(
+        "Only the broker's own machine reaches these addresses. For other machines, require a login, then set a listener's bind in sluice.yaml and restart.",
+      )
+    : t("Behind a load balancer, use its address instead.");
+  return [addresses.map(item), !isProxied && h("small", { class: "muted" }, advice)];
 }
 
 /** @param {AbortSignal} signal */
 export function deviceAddresses(signal) {
-  return liveRegion(signal, (run) => get("listeners", {}, run), view, 30000).element;
+  const load = (/** @type {AbortSignal} */ run) =>
+    Promise.all([get("listeners", {}, run), get("authentication", {}, run), operate("node.info", {}, run)]);
+  return liveRegion(signal, load, view, 30000);
 }

@@ -4,6 +4,7 @@ import { svg } from "../core/dom.js";
 const PATHS = {
   overview: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
   rules: "M4 5h16l-6 8v6l-4-2v-4z",
+  sources: "M3 12h12M11 8l4 4-4 4M14 4h6v16h-6",
   webhooks: "M21 3 10 14M21 3l-7 18-4-7-7-4z",
   deliveries: "M4 13 6.5 5h11L20 13v6H4zM4 13h5l1 2h4l1-2h5",
   messages: "M4 5h16v11H10l-4 4v-4H4zM8 9h8M8 12h5",
@@ -26,6 +27,7 @@ const PATHS = {
   neutral: "M21 12a9 9 0 1 1-18 0 9 9 0 0 1 18 0M12 11v5M12 8v.1",
   add: "M12 5v14M5 12h14",
   close: "M6 6l12 12M18 6 6 18",
+  delete: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
   copy: "M9 9h11v11H9zM5 15H4V4h11v1",
   file: "M6 3h8l4 4v14H6zM14 3v4h4",
   settings: "M4 7h9M17 7h3M4 17h3M11 17h9M17 7a2 2 0 1 1-4 0 2 2 0 0 1 4 0M11 17a2 2 0 1 1-4 0 2 2 0 0 1 4 0",

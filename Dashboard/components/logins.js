@@ -16,7 +16,7 @@ export function loginGroups({ node_status: statuses, login: total }) {
   const groups = new Map();
   for (const { node, login } of statuses) {
     if (!login) continue;
-    const key = `${login.state} ${login.reason}`;
+    const key = `${login.state} ${login.reason} ${login.authenticators}`;
     const group = groups.get(key) ?? { ...login, clients_without_login: 0, nodes: [], isEverywhere: false };
     group.clients_without_login += login.clients_without_login;
     group.nodes.push(node);

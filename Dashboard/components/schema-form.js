@@ -3,7 +3,8 @@
 import { h } from "../core/dom.js";
 import { language, t } from "../core/i18n.js";
 import { read, write } from "../core/objects.js";
-import CHINESE from "../locales/zh-fields.js";
+import ACCESS_FIELDS from "../locales/zh-access-fields.js";
+import RULE_FIELDS from "../locales/zh-fields.js";
 import { field } from "./form.js";
 import { CODECS, controlFor } from "./key-controls.js";
 import { fold } from "./layout.js";
@@ -12,6 +13,8 @@ import { fold } from "./layout.js";
 /** @typedef {{ parent: string[], prefix: string, omit: string[], isOpen: boolean, updates: (() => void)[] }} Place */
 
 export { CODECS };
+
+const CHINESE = { ...RULE_FIELDS, ...ACCESS_FIELDS };
 
 /**
  * @template {import("./form.js").Control} Control

@@ -82,6 +82,7 @@ export function createShell(restart) {
     ["flow", "flow", t("Flow")],
     ["topics", "topics", t("Topics")],
     ["clients", "clients", t("Clients")],
+    ["sources", "sources", t("Sources")],
     ["rules", "rules", t("Rules")],
     ["actions", "deliveries", t("Actions")],
     ["messages", "messages", t("Messages")],

@@ -4,6 +4,7 @@ import { session } from "../core/api.js";
 import { t } from "../core/i18n.js";
 import { tabbedScreen } from "../components/tabbed.js";
 import { banList } from "./access/bans.js";
+import { authenticatorList, authorizerList } from "./access/chains.js";
 import { accessCheck } from "./access/check.js";
 import { ruleLists } from "./access/rules.js";
 import { userList } from "./access/users.js";
@@ -13,6 +14,8 @@ export function render(page) {
   tabbedScreen(page, t("Access"), {
     users: [t("MQTT users"), userList],
     rules: [t("Access rules"), ruleLists],
+    authenticators: [t("Authenticators"), authenticatorList],
+    authorizers: [t("Authorizers"), authorizerList],
     check: session.isAdministrator && [t("Check access"), accessCheck],
     bans: [t("Bans"), banList],
   });

@@ -5,6 +5,7 @@ import { h, replace } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { currentRoute, href } from "../core/router.js";
 import { codeBlock } from "../components/code.js";
+import { checkAccountName, fieldError } from "../components/field-checks.js";
 import { field, form, input } from "../components/form.js";
 import { card, padded, pageHeader } from "../components/layout.js";
 import { brand, languageSwitch } from "../components/shell.js";
@@ -13,7 +14,7 @@ import { notice } from "../components/states.js";
 /** @param {unknown} error */
 function explained(error) {
   const code = error instanceof APIError && error.code;
-  if (code === "BAD_USERNAME_OR_PWD") return new Error(t("The user name or the password is wrong."));
+  if (code === "BAD_USERNAME_OR_PWD") return fieldError("password", t("The user name or the password is wrong."));
   if (code === "TOO_MANY_REQUESTS") return new Error(t("Too many failed attempts. Wait a minute."));
   if (code !== "BAD_SETUP_TOKEN") return error;
   return new Error(t("This link has been used or has expired. Restart the node for a new one."));
@@ -21,15 +22,17 @@ function explained(error) {
 
 /** @param {string | null} token of the setup link */
 function credentialsForm(token) {
-  const username = input({ required: true, autocomplete: "username", autofocus: true });
+  const username = input({ required: true, autocomplete: "username", autofocus: true, "data-path": "name" });
   const password = input({
     type: "password",
     required: true,
     minlength: token && 8,
+    "data-path": "password",
     autocomplete: token ? "new-password" : "current-password",
   });
   const submit = async () => {
     const credentials = { username: username.value.trim(), password: password.value };
+    if (token) checkAccountName(credentials.username);
     /** @type {Login} */
     const login = await (token ? post("setup", { ...credentials, token }) : post("login", credentials)).catch((error) =>
       Promise.reject(explained(error)),

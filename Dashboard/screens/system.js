@@ -5,7 +5,8 @@ import { t } from "../core/i18n.js";
 import { tabbedScreen } from "../components/tabbed.js";
 import { keyList } from "./system/api-keys.js";
 import { alarmLists, auditLog } from "./system/history.js";
-import { listenerList, nodeDetails } from "./system/nodes.js";
+import { listenerList } from "./system/listeners.js";
+import { nodeDetails } from "./system/nodes.js";
 import { accountList } from "./system/users.js";
 
 /** @param {Page} page */

@@ -1,7 +1,8 @@
-// Live topics, retained messages, subscriptions and payload formats.
+// Live topics, retained and delayed messages, subscriptions and payload formats.
 
 import { t } from "../core/i18n.js";
 import { tabbedScreen } from "../components/tabbed.js";
+import { delayedList } from "./topics/delayed.js";
 import { explorer } from "./topics/explorer.js";
 import { payloadList } from "./topics/payloads.js";
 import { retainedList } from "./topics/retained.js";
@@ -12,6 +13,7 @@ export function render(page) {
   tabbedScreen(page, t("Topics"), {
     explorer: [t("Explorer"), explorer],
     retained: [t("Retained messages"), retainedList],
+    delayed: [t("Delayed messages"), delayedList],
     subscriptions: [t("Subscriptions"), subscriptionList],
     payloads: [t("Payloads"), payloadList],
   });

@@ -29,7 +29,9 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
     tab.link("Connect a device").click()
     expect(tab.card("Connect a device")).to_contain_text(f"mqtt://127.0.0.1:{lone_node.port}")
     tab.submit("Add a user", {"User name": USER, "Password": MARKUP})
+    expect(tab.card("Connect a device")).not_to_contain_text("PASSWORD")
     tab.submit("Require a login", {}, "Require a login")
+    expect(tab.card("Connect a device")).to_contain_text("-u USER -P PASSWORD")
     with pytest.raises(AssertionError, match="CONNACK 0x86"):
         connect(lone_node, password="wrong")
 
@@ -37,7 +39,7 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
     tab.open_dialog("Import users")
     import_file(tab, [("传感器,1", "pw", "false"), ("no-password", "", "false")])
     tab.click("Import")
-    expect(tab.dialog.get_by_role("alert")).to_contain_text("line 3")
+    expect(tab.dialog.locator(".field-error")).to_contain_text("line 3")
     import_file(tab, [("传感器,1", "pw", "false"), (USER, "other", "true")])
     tab.confirm("Import")
     tab.announces("Added: {added}. Replaced: {replaced}. Skipped: {skipped}.", added=1, replaced=0, skipped=1)
@@ -54,7 +56,7 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
     tab.link("Access rules").click()
     expect(tab.row(USER)).to_contain_text(f"Deny · Publish and subscribe · own/{MARKUP}")
     tab.click("Apply these rules")
-    tab.shows("These rules apply. Sources, in order: {names}.", names="built_in_database")
+    tab.shows("These rules apply. Authorizers, in order: {names}.", names="Built-in rules")
     tab.submit("Deny by default", {}, "Deny by default")
 
     with connect(lone_node) as device:
@@ -115,4 +117,44 @@ def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, l
         tab.confirm("Save")
         expect(tab.row(USER)).to_contain_text(tab.t("Trusts an unverified name"))
         tab.click("Apply these rules")
-        tab.shows("Rules of these sources trust an unverified name: {names}.", names="built_in_database")
+        tab.shows("Rules of these authorizers trust an unverified name: {names}.", names=tab.t("Built-in rules"))
+
+
+def test_errors_stand_beside_their_fields_in_chinese(lone_node, open_tab):
+    lone_node.api.post("operations/users.add", {"user_id": "taken", "password": "pw"})
+    tab = open_tab(lone_node, "zh-CN")
+    tab.allow_status(400)
+    tab.allow_status(409)
+
+    def refuses(verb: str, field: str, text: str, **values) -> None:
+        expect(tab.page.locator(".field-error")).to_have_count(0)
+        tab.click(verb)
+        expect(tab.field(field).locator("+ .field-error")).to_contain_text(tab.t(text, **values))
+
+    tab.go("access")
+    tab.open_dialog("Add a user")
+    tab.field("User name").fill("taken")
+    refuses("Save", "Password", "This field is required.")
+    tab.field("Password").fill("pw")
+    refuses("Save", "User name", "A user with this name exists already.")
+    tab.go("access", tab="rules")
+    tab.open_dialog("Add access rules")
+    tab.fill({"User name": "taken", "Topic filter": "a/#/b"})
+    refuses("Save", "Topic filter", "This rule is not valid: {reason}", reason="")
+    tab.go("access", tab="bans")
+    tab.open_dialog("Ban clients")
+    tab.field("Ban by").select_option("peerhost_net")
+    tab.field("Value").fill("nowhere")
+    refuses("Ban", "Value", "Enter a network, such as 192.0.2.0/24.")
+    tab.go("access", tab="check")
+    tab.fill({"Client id": "c", "Topic": "t", "IP address": "nowhere"})
+    refuses("Check", "IP address", "Enter an IP address, such as 192.0.2.7.")
+    tab.go("topics")
+    tab.field("Topic").fill("a/+")
+    refuses("Publish", "Topic", "A topic to publish to cannot contain + or #.")
+
+    stranger = open_tab(lone_node, "zh-CN", role=None)
+    stranger.allow_status(401)
+    stranger.go("")
+    stranger.sign_in(password="wrong")
+    expect(stranger.main.locator(".field-error")).to_have_text(tab.t("The user name or the password is wrong."))

@@ -15,11 +15,10 @@ def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
     expect(tab.card("Settings")).to_contain_text("data_dir")
 
     tab.link("API keys").click()
-    tab.allow_status(400)
     tab.open_dialog("New API key")
     tab.fill({"Name": MARKUP, "Description": MARKUP})
     tab.click("Save")
-    expect(tab.dialog.get_by_role("alert")).to_be_visible()
+    expect(tab.field("Name").locator("+ .field-error")).to_contain_text("Use only letters")
     tab.field("Name").fill("monitor")
     tab.field("Expires").select_option("30")
     tab.confirm("Save")
@@ -52,6 +51,7 @@ def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
     tab.go("system", tab="audit", search="webhook:orders")
     expect(tab.row("objects.put").locator("td").last).to_have_text("webhook:orders")
 
+    tab.allow_status(400)
     tab.open_dialog("Preferences")
     tab.open_dialog("Change password")
     tab.fill({"Current password": "wrong", "New password": MARKUP, "Repeat the new password": MARKUP})

@@ -22,6 +22,7 @@ def test_topics_are_explored_and_become_a_rule(nodes, tab):
     wait_for(lambda: nodes[0].api.get("mqtt/retainer/messages", topic=f"{root}/#")["data"])
     tab.go("topics")
     explore(tab, f"{root}/#")
+    expect(tab.main.locator(".topic", has_text="Retained").locator(".value")).to_have_text(MARKUP)
     leaf = tab.main.get_by_role("button", name=topic, exact=True)
     with Client(nodes[2].port, f"reader {MARKUP}", version=5) as reader:
         reader.subscribe(f"{root}/#")
@@ -75,3 +76,16 @@ def test_the_tree_is_bounded_and_a_bad_filter_is_refused(lone_node, open_tab):
     expect(tab.main.locator(".topic")).to_have_count(300)
     tab.click("Pause")
     wait_for(lambda: not lone_node.api.get("topics")["data"])
+
+
+def test_the_retained_messages_of_a_subtree_are_deleted(lone_node, open_tab):
+    for topic in ("site/a", "site/a/1", "site/a/2/x", "site/ab"):
+        lone_node.api.publish(topic, "é" * 200, retain=True, qos=1)
+    tab = open_tab(lone_node)
+    tab.go("topics", filter="#")
+    expect(tab.main.locator(".topic", has_text="Retained").locator(".value")).to_have_text(["é" * 120 + "…"] * 4)
+    tab.main.get_by_role("button", name="Delete the retained messages at and below site/a", exact=True).click()
+    tab.shows("3 retained messages match site/a/#.")
+    tab.confirm("Delete")
+    expect(tab.main.locator(".topic", has_text="Retained")).to_have_count(1)
+    assert [each["topic"] for each in lone_node.api.get("mqtt/retainer/messages")["data"]] == ["site/ab"]

@@ -189,8 +189,8 @@ export default {
     "有 {n} 条消息的结果与已保存的规则不同。",
   "The result is the same as the saved rule's for every message.": "所有消息的结果都与已保存的规则相同。",
   "The search of the archive reached its time limit.": "查询消息归档已达到时间上限。",
-  "The server. A change of its settings applies to all actions that use it.":
-    "即目标服务器。修改其设置会影响所有使用它的动作。",
+  "The server. A change of its settings applies to all actions and sources that use it.":
+    "即服务器。修改其设置会影响所有使用它的动作和数据源。",
   "The statement fails on this input.": "语句在此输入上执行失败。",
   "The URL must begin with http:// or https://.": "URL 必须以 http:// 或 https:// 开头。",
   "The whole rule set returns to that version. This undoes the later changes of: {names}.":

@@ -14,14 +14,20 @@ export function banList(page) {
   const refresh = () => list.refresh();
   /** @type {import("../../components/table.js").Column<Ban>[]} */
   const columns = [
-    [t("Value"), (ban) => h("strong", {}, ban.as === "clientid" ? clientLink(ban.who) : shortened(ban.who))],
-    [t("Ban by"), (ban) => banKinds()[ban.as]],
+    [
+      t("Value"),
+      (ban) => h("strong", {}, ban.as === "clientid" ? clientLink(ban.who) : shortened(ban.who)),
+      "",
+      ["who", (ban) => `${ban.who} ${ban.as}`],
+    ],
+    [t("Ban by"), (ban) => banKinds()[ban.as], "", ["kind", (ban) => banKinds()[ban.as]]],
     [t("Reason"), (ban) => h("span", { class: "clip" }, ban.reason || NONE), "wide"],
-    [t("By"), (ban) => ban.by, "wide"],
+    [t("By"), (ban) => ban.by, "wide", ["by", (ban) => ban.by]],
     [
       t("Until"),
       (ban) => (ban.until === "infinity" ? t("Forever") : timestamp(Date.parse(ban.until)).slice(0, 19)),
       "wide",
+      ["until", (ban) => (ban.until === "infinity" ? Infinity : Date.parse(ban.until))],
     ],
     [t("Operations"), (ban) => session.isAdministrator && unbanButton(ban, refresh, { class: "plain" }), "actions"],
   ];

@@ -7,6 +7,7 @@ import { confirm } from "../../components/dialog.js";
 import { button } from "../../components/form.js";
 import { loginDetails, loginGroups, loginState, unknownLogins } from "../../components/logins.js";
 import { liveRegion, notice } from "../../components/states.js";
+import { entryTitle } from "./chain/types.js";
 
 const BUILT_IN = { mechanism: "password_based", backend: "built_in_database" };
 export const AUTHENTICATOR_PATH = `authentication/${BUILT_IN.mechanism}:${BUILT_IN.backend}`;
@@ -20,7 +21,7 @@ function unknownNodes(listeners) {
  * What the node's first authenticator does to the clients that have no login.
  * @param {Listener[]} listeners
  */
-function consequences(listeners) {
+export function firstLoginEffects(listeners) {
   const ignoresAuthenticators = (/** @type {NodeLogin} */ { reason }) => reason === "enable_authn_false";
   const n = listeners
     .flatMap(loginGroups)
@@ -29,7 +30,6 @@ function consequences(listeners) {
   const unknown = unknownNodes(listeners);
   const exempt = listeners.filter((listener) => loginGroups(listener).some(ignoresAuthenticators));
   return [
-    h("p", {}, t("Clients that do not log in as one of these users are refused.")),
     (n > 0 || !unknown.length) &&
       notice(
         n > 0 ? "warning" : "neutral",
@@ -61,7 +61,10 @@ async function requireLogin(authenticators, refresh) {
     verb: t("Require a login"),
     content: authenticators.some(({ enable }) => enable !== false)
       ? h("p", {}, t("These users can log in if no other authenticator knows them."))
-      : consequences(await get("listeners")),
+      : [
+          h("p", {}, t("Clients that do not log in as one of these users are refused.")),
+          firstLoginEffects(await get("listeners")),
+        ],
     action: () =>
       (disabled
         ? request("PUT", AUTHENTICATOR_PATH, { ...disabled, enable: true })
@@ -74,10 +77,11 @@ async function requireLogin(authenticators, refresh) {
  * It is green only if every listener of every node is known to require a login.
  * @param {Listener[]} listeners
  */
-function listenerNotices(listeners) {
+export function listenerNotices(listeners) {
   if (listeners.length && listeners.every(({ login }) => login.state === "required")) {
     const ids = listeners.flatMap(loginGroups).flatMap(({ authenticators }) => authenticators);
-    return notice("good", t("Clients must log in. Authenticators: {names}.", { names: [...new Set(ids)].join(", ") }));
+    const names = [...new Set(ids)].map(entryTitle).join(t(", "));
+    return notice("good", t("Clients must log in. Authenticators: {names}.", { names }));
   }
   const unknown = unknownNodes(listeners);
   return [
@@ -120,17 +124,18 @@ function usersNotice(authenticators, listeners, refresh) {
   );
 }
 
-/** @param {AbortSignal} signal */
-export function loginStatus(signal) {
-  /** @type {ReturnType<typeof liveRegion>} */
-  const region = liveRegion(
+/**
+ * @param {AbortSignal} signal
+ * @param {() => void} onChange after a login has been required
+ */
+export function loginStatus(signal, onChange) {
+  return liveRegion(
     signal,
     (run) => Promise.all([get("authentication", {}, run), get("listeners", {}, run)]),
     ([authenticators, listeners]) => [
       listenerNotices(listeners),
-      usersNotice(authenticators, listeners, () => region.refresh()),
+      usersNotice(authenticators, listeners, onChange),
     ],
     10000,
   );
-  return region;
 }

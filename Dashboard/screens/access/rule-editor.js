@@ -1,10 +1,11 @@
 // Edits the built-in access rules of a user, a client or all clients. Keys that have no field here stay as they are.
 
-import { get, operate } from "../../core/api.js";
+import { APIError, get, operate } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { debounced } from "../../core/tasks.js";
 import { confirm } from "../../components/dialog.js";
+import { fieldError, ifTaken } from "../../components/field-checks.js";
 import { button, field, input, select } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 import { announce, messageOf, notice } from "../../components/states.js";
@@ -75,7 +76,13 @@ function ruleRow(rule, index, move) {
     bind(select({ [rule.action]: rule.action, ...actions() }, rule.action), "action", t("Operation")),
     hasTopic &&
       bind(
-        input({ class: "mono", value: rule.topic, required: true, placeholder: "devices/${username}/#" }),
+        input({
+          class: "mono",
+          value: rule.topic,
+          required: true,
+          placeholder: "devices/${username}/#",
+          "data-path": `rule-${index + 1}`,
+        }),
         "topic",
         t("Topic filter"),
       ),
@@ -96,6 +103,16 @@ async function rulesOf(kind, name) {
     const found = data.find((list) => (list.username ?? list.clientid ?? "") === name);
     if (found || !meta.hasnext) return found?.rules ?? [];
   }
+}
+
+/**
+ * For `catch`: puts the node's refusal of a rule beside that rule.
+ * @param {unknown} error
+ * @returns {never}
+ */
+function ifBadRule(error) {
+  const [, number, reason] = (error instanceof APIError && /^rule (\d+): (.*)$/s.exec(error.message)) || [];
+  throw number ? fieldError(`rule-${number}`, t("This rule is not valid: {reason}", { reason })) : error;
 }
 
 /**
@@ -132,7 +149,8 @@ export async function editRules(kind, name, refresh) {
   const stored = name === null ? [] : await rulesOf(kind, name);
   /** @type {Definition[]} */
   const rules = stored.length ? structuredClone(stored) : [blank()];
-  const [list, subject] = [h("div", { class: "access-rules" }), input({ class: "mono", required: true })];
+  const list = h("div", { class: "access-rules" });
+  const subject = input({ class: "mono", required: true, "data-path": "name" });
   const warnings = h("div", { "aria-live": "polite" });
   const draw = () => {
     replace(
@@ -176,7 +194,9 @@ export async function editRules(kind, name, refresh) {
         await operate("acl.change", {
           mode: kind === "all" ? "replace" : mode,
           lists: [{ kind, name: name ?? subject.value, rules }],
-        });
+        })
+          .catch(ifTaken("name", t("This name has access rules already. Edit those instead.")))
+          .catch(ifBadRule);
       refresh();
       announce(t("Saved."));
     },

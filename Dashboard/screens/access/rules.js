@@ -9,11 +9,17 @@ import { card } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
 import { badge, emptyState, liveRegion, notice } from "../../components/states.js";
 import { pagedTable } from "../../components/table.js";
+import { entryTitle } from "./chain/types.js";
 import { editRules, loadLists, ruleText, subjectKinds } from "./rule-editor.js";
 import { identityNotice } from "./warnings.js";
 
 const BUILT_IN = "built_in_database";
 const MAX_SHOWN = 10;
+
+/** @param {string[]} ids */
+function titles(ids) {
+  return [...new Set(ids)].map(entryTitle).join(t(", "));
+}
 
 /**
  * @param {Definition[]} sources
@@ -22,7 +28,7 @@ const MAX_SHOWN = 10;
 function sourceState(sources, refresh) {
   const enabled = sources.filter(({ enable }) => enable !== false).map(({ type }) => type);
   if (enabled.includes(BUILT_IN))
-    return notice("good", t("These rules apply. Sources, in order: {names}.", { names: enabled.join(", ") }));
+    return notice("good", t("These rules apply. Authorizers, in order: {names}.", { names: titles(enabled) }));
   const disabled = sources.find(({ type }) => type === BUILT_IN);
   const enable = () =>
     (disabled
@@ -44,7 +50,7 @@ function sourceState(sources, refresh) {
  * @param {boolean} allows
  * @param {() => void} refresh
  */
-function defaultState(allows, refresh) {
+export function defaultState(allows, refresh) {
   const verb = allows ? t("Deny by default") : t("Allow by default");
   const toggle = () =>
     confirm({
@@ -93,8 +99,8 @@ function summary({ rules, warnings = [] }) {
 
 /** @param {IdentityWarning[]} warnings */
 function warningState(warnings) {
-  const names = [...new Set(warnings.map(({ source }) => source))].join(", ");
-  return identityNotice(warnings, t("Rules of these sources trust an unverified name: {names}.", { names }));
+  const names = titles(warnings.map(({ source }) => source));
+  return identityNotice(warnings, t("Rules of these authorizers trust an unverified name: {names}.", { names }));
 }
 
 /** @param {Page} page */
@@ -119,7 +125,7 @@ export function ruleLists(page) {
     editRules(each.username ? "username" : each.clientid ? "clientid" : "all", nameOf(each), refresh);
   /** @type {import("../../components/table.js").Column<AccessList>[]} */
   const columns = [
-    [t("Name"), (each) => h("strong", {}, shortened(nameOf(each) || t("All clients")))],
+    [t("Name"), (each) => h("strong", {}, shortened(nameOf(each) || t("All clients"))), "", ["name", nameOf]],
     [t("Access rules"), summary, "grow"],
     [
       t("Operations"),

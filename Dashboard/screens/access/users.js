@@ -5,6 +5,7 @@ import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { deviceAddresses } from "../../components/addresses.js";
 import { confirm } from "../../components/dialog.js";
+import { fieldError, ifTaken } from "../../components/field-checks.js";
 import {
   button,
   checkbox,
@@ -30,7 +31,7 @@ const MAX_FILE_MIB = 20;
  * @param {() => void} refresh
  */
 function editUser(user, refresh) {
-  const [name, password] = [input({ required: true }), passwordInput({ required: !user })];
+  const [name, password] = [input({ required: true, "data-path": "name" }), passwordInput({ required: !user })];
   const superuser = checkbox(t("Superuser: access rules do not apply"), user?.is_superuser);
   confirm({
     title: user ? t("Edit {name}", { name: user.user_id }) : t("Add a user"),
@@ -46,7 +47,9 @@ function editUser(user, refresh) {
         password: password.value || undefined,
         is_superuser: superuser.control.checked,
       };
-      await operate(user ? "users.update" : "users.add", record);
+      await operate(user ? "users.update" : "users.add", record).catch(
+        ifTaken("name", t("A user with this name exists already.")),
+      );
       refresh();
       announce(t("Saved."));
     },
@@ -68,7 +71,7 @@ function asBase64(file) {
 
 /** @param {() => void} refresh */
 function importUsers(refresh) {
-  const file = h("input", { type: "file", required: true });
+  const file = h("input", { type: "file", required: true, "data-path": "file" });
   const content = select({ plain: t("Passwords"), hash: t("Password hashes") }, "plain");
   const replaces = checkbox(t("Replace existing users"));
   confirm({
@@ -86,13 +89,16 @@ function importUsers(refresh) {
     async action() {
       const [chosen] = file.files ?? [];
       if (chosen.size > MAX_FILE_MIB << 20)
-        throw new Error(t("The file is larger than {n} MiB. Split it.", { n: MAX_FILE_MIB }));
+        throw fieldError("file", t("The file is larger than {n} MiB. Split it.", { n: MAX_FILE_MIB }));
       const options = {
         content: await asBase64(chosen),
         plain: content.value === "plain",
         replace: replaces.control.checked,
       };
-      const { added, skipped, replaced = 0 } = await operate("users.import", options);
+      const { added, skipped, replaced = 0 } = await operate("users.import", options).catch((error) => {
+        const text = t("The file cannot be imported: {reason}", { reason: error.message });
+        throw error.status === 400 ? fieldError("file", text) : error;
+      });
       refresh();
       announce(t("Added: {added}. Replaced: {replaced}. Skipped: {skipped}.", { added, replaced, skipped }));
     },
@@ -125,8 +131,9 @@ export function userList(page) {
   const refresh = () => {
     list.refresh();
     state.refresh();
+    addresses.refresh();
   };
-  const state = loginStatus(page.signal);
+  const [state, addresses] = [loginStatus(page.signal, refresh), deviceAddresses(page.signal)];
   /** @type {import("../../components/table.js").Column<MQTTUser>[]} */
   const columns = [
     [
@@ -135,6 +142,8 @@ export function userList(page) {
         h("strong", {}, shortened(user.user_id)),
         user.is_superuser && [" ", badge("neutral", t("Superuser"))],
       ],
+      "",
+      ["name", (user) => user.user_id],
     ],
     [t("Operations"), (user) => session.isAdministrator && controls(user, refresh), "actions"],
   ];
@@ -150,7 +159,7 @@ export function userList(page) {
     button(t("Add a user"), () => editUser(null, refresh), { class: "primary" }),
   ];
   return [
-    card(t("Connect a device"), null, padded(deviceAddresses(page.signal))),
+    card(t("Connect a device"), null, padded(addresses.element)),
     card(
       t("MQTT users"),
       actions,

@@ -1,4 +1,4 @@
-// The forms of named actions, inline actions and archives. An object without a name is a new one.
+// The forms of named actions, sources, inline actions and archives. An object without a name is a new one.
 
 import { session } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
@@ -146,17 +146,17 @@ function connectorFields(type, value, connectors, keys) {
     Object.assign(value, { connector: structuredClone(found?.definition ?? {}), connectorRevision: found?.revision });
     replace(fields, schemaFields(keys, value.connector));
   };
-  const hint = t("The server. A change of its settings applies to all actions that use it.");
+  const hint = t("The server. A change of its settings applies to all actions and sources that use it.");
   const draft = () => ({ key: keyOf("connector", chosen.value || "new", type), definition: value.connector });
-  return [withConnectionTest(type, [field(t("Connector"), chosen, hint), fields], draft), h("h2", {}, t("Action"))];
+  return withConnectionTest(type, [field(t("Connector"), chosen, hint), fields], draft);
 }
 
 /**
- * @param {StoredObject} action
+ * @param {StoredObject} action or a source, which has a connector in the same way
  * @param {Context} context
  */
 export async function namedEditor(action, { forms, signal }) {
-  const { type } = action;
+  const { kind, type } = action;
   const connectorKeys = forms[`connector:${type}`];
   const all = connectorKeys ? await listObjects(["connector", "action", "source"], signal) : [];
   // An action of the API cannot use the connectors of files.
@@ -190,7 +190,7 @@ export async function namedEditor(action, { forms, signal }) {
   function sharingNotice() {
     const users = all.filter((other) => other.type === type && other.definition.connector === value.action.connector);
     const names = users
-      .filter(({ kind, name }) => kind === "source" || (kind === "action" && name !== action.name))
+      .filter((other) => other.kind !== kind || other.name !== action.name)
       .map(({ name }) => name);
     const isChanged = connectorEdits().some(({ verb }) => verb === "update");
     return (
@@ -203,15 +203,18 @@ export async function namedEditor(action, { forms, signal }) {
   const outcome = (/** @type {string} */ name) => {
     const definition = connectorKeys ? { ...value.action, connector: value.action.connector ?? name } : value.action;
     return {
-      edits: [...connectorEdits(name), saving(keyOf("action", name, type), definition, draft.base)],
+      edits: [...connectorEdits(name), saving(keyOf(kind, name, type), definition, draft.base)],
       content: sharingNotice(),
-      next: action.name ? undefined : href("actions", `${type}:${name}`),
+      next: action.name ? undefined : href(`${kind}s`, `${type}:${name}`),
     };
   };
   const fields = [
     nameField(action, value),
-    connectorKeys && connectorFields(type, value, connectors, connectorKeys),
-    schemaFields(forms[`action:${type}`], value.action, ["connector", "enable"]),
+    connectorKeys && [
+      connectorFields(type, value, connectors, connectorKeys),
+      h("h2", {}, kind === "source" ? t("Source") : t("Action")),
+    ],
+    schemaFields(forms[`${kind}:${type}`], value.action, ["connector", "enable"]),
   ];
   return settingsForm(action, draft, fields, outcome, signal);
 }

@@ -11,15 +11,15 @@ import { archiveEditor, inlineEditor, namedEditor } from "./editors.js";
 import { webhookEditor } from "./webhook.js";
 
 /**
- * The connector that was created with an action goes with it, unless something else uses it.
- * @param {StoredObject} action
+ * The connector that was created with an action or a source goes with it, unless something else uses it.
+ * @param {StoredObject} object
  * @returns {Promise<Edit[]>}
  */
-async function connectorRemoval({ type, name, definition }) {
+export async function connectorRemoval({ kind, type, name, definition }) {
   if (definition.connector !== name) return [];
   const all = (await listObjects(["action", "source"])).filter((other) => other.type === type);
   const isShared = all.some(
-    (other) => other.definition.connector === name && (other.kind !== "action" || other.name !== name),
+    (other) => other.definition.connector === name && (other.kind !== kind || other.name !== name),
   );
   return isShared ? [] : [{ verb: "delete", key: { kind: "connector", type, name } }];
 }

@@ -5,11 +5,12 @@ import { t } from "../../core/i18n.js";
 import { roleName } from "../../core/vocabulary.js";
 import { codeBlock } from "../../components/code.js";
 import { confirm, openDialog } from "../../components/dialog.js";
+import { checkAccountName, ifTaken } from "../../components/field-checks.js";
 import { button, field, input, select, toggleSwitch } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
-import { badge, emptyState, liveRegion, notice } from "../../components/states.js";
-import { table } from "../../components/table.js";
+import { badge, emptyState, notice } from "../../components/states.js";
+import { listTable } from "../../components/table.js";
 
 const ROLES = ["viewer", "publisher", "administrator"];
 
@@ -27,7 +28,7 @@ function showSecret({ name, api_key: key, api_secret: secret }) {
  * @param {() => void} refresh
  */
 function editKey(key, refresh) {
-  const [name, description] = [input({ required: true }), input({ value: key?.desc })];
+  const [name, description] = [input({ required: true, "data-path": "name" }), input({ value: key?.desc })];
   const role = select(
     ROLES.map((each) => [each, roleName(each)]),
     key?.role ?? "viewer",
@@ -52,7 +53,10 @@ function editKey(key, refresh) {
         desc: description.value,
         expired_at: expiry,
       };
-      const saved = await (key ? operate("api-keys.update", record) : post("api_key", record));
+      if (!key) checkAccountName(record.name);
+      const saved = await (key ? operate("api-keys.update", record) : post("api_key", record)).catch(
+        ifTaken("name", t("An API key with this name exists already.")),
+      );
       refresh();
       if (!key) showSecret(saved);
     },
@@ -74,21 +78,21 @@ function confirmDelete({ name }, refresh) {
 }
 
 /**
- * @param {APIKey[]} keys
  * @param {() => void} refresh
+ * @returns {import("../../components/table.js").Column<APIKey>[]}
  */
-function keyTable(keys, refresh) {
+function keyColumns(refresh) {
   const expiry = (/** @type {APIKey} */ { expired, expired_at: at }) =>
     expired ? badge("bad", t("Expired")) : at === "infinity" ? t("Never") : timestamp(Date.parse(at)).slice(0, 16);
   const toggle = (/** @type {APIKey} */ { name, enable }) =>
     toggleSwitch(t("Enable {name}", { name }), enable, () =>
       operate("api-keys.update", { name, enable: !enable }).then(refresh),
     );
-  return table(t("API keys"), keys, [
-    [t("Name"), ({ name }) => h("strong", {}, shortened(name))],
-    [t("Role"), ({ role }) => roleName(role), "wide"],
+  return [
+    [t("Name"), ({ name }) => h("strong", {}, shortened(name)), "", ["name", ({ name }) => name]],
+    [t("Role"), ({ role }) => roleName(role), "wide", ["role", ({ role }) => role]],
     [t("Description"), ({ desc }) => h("span", { class: "clip" }, desc || NONE), "wide"],
-    [t("Expires"), expiry, "wide"],
+    [t("Expires"), expiry, "wide", ["expires", ({ expired_at: at }) => Date.parse(at)]],
     [t("Enabled"), toggle],
     [
       t("Operations"),
@@ -98,21 +102,23 @@ function keyTable(keys, refresh) {
       ],
       "actions",
     ],
-  ]);
+  ];
 }
 
 /** @param {Page} page */
-export function keyList({ signal }) {
+export function keyList(page) {
   const refresh = () => list.refresh();
-  const list = liveRegion(
-    signal,
-    (run) => get("api_key", {}, run),
-    (keys) =>
-      keys.length
-        ? keyTable(keys, refresh)
-        : emptyState("access", t("No API keys"), t("Programs use the REST API with a key.")),
-    10000,
-  );
+  const list = listTable(page, {
+    label: t("API keys"),
+    load: (signal) => get("api_key", {}, signal),
+    columns: keyColumns(refresh),
+    states: {
+      name: "state",
+      labels: { expired: ["bad", t("Expired")], enabled: ["good", t("Enabled")], disabled: ["neutral", t("Disabled")] },
+      of: ({ expired, enable }) => (expired ? "expired" : enable ? "enabled" : "disabled"),
+    },
+    empty: () => emptyState("access", t("No API keys"), t("Programs use the REST API with a key.")),
+  });
   const actions = [
     h("a", { class: "button", href: "api-docs/swagger.json", target: "_blank" }, t("OpenAPI document")),
     button(t("New API key"), () => editKey(null, refresh), { class: "primary" }),

@@ -6,6 +6,7 @@ import { NONE } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { roleName } from "../../core/vocabulary.js";
 import { confirm } from "../../components/dialog.js";
+import { checkAccountName, ifTaken } from "../../components/field-checks.js";
 import { button, field, input, passwordInput, select } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
@@ -23,7 +24,7 @@ function isSelf(user) {
  * @param {() => void} refresh
  */
 function editUser(user, refresh) {
-  const [name, description] = [input({ required: true }), input({ value: user?.description })];
+  const [name, description] = [input({ required: true, "data-path": "name" }), input({ value: user?.description })];
   const password = passwordInput({ required: !user, minlength: 8 });
   const role = select(
     ["viewer", "administrator"].map((each) => [each, roleName(each)]),
@@ -46,10 +47,11 @@ function editUser(user, refresh) {
         password: password.value || undefined,
         description: description.value,
       };
+      if (!user) checkAccountName(record.username);
       await operate(user ? "admins.update" : "admins.add", {
         ...record,
         role: role.value === user?.role ? undefined : role.value,
-      });
+      }).catch(ifTaken("name", t("A user with this name exists already.")));
       refresh();
       announce(t("Saved."));
     },
@@ -76,20 +78,22 @@ function controls(user, refresh) {
 }
 
 /** @param {Page} page */
-export function accountList({ signal }) {
+export function accountList(page) {
   const refresh = () => list.refresh();
-  /** @param {Account[]} users */
-  const view = (users) =>
-    table(t("Dashboard users"), users, [
-      [
-        t("User name"),
-        (user) => [h("strong", {}, shortened(user.username)), isSelf(user) && [" ", badge("neutral", t("You"))]],
-      ],
-      [t("Role"), ({ role }) => roleName(role)],
-      [t("Description"), ({ description }) => h("span", { class: "clip" }, description || NONE), "wide"],
-      [t("Operations"), (user) => controls(user, refresh), "actions"],
-    ]);
-  const list = liveRegion(signal, (run) => get("users", {}, run), view, 10000);
+  /** @type {import("../../components/table.js").Column<Account>[]} */
+  const columns = [
+    [
+      t("User name"),
+      (user) => [h("strong", {}, shortened(user.username)), isSelf(user) && [" ", badge("neutral", t("You"))]],
+      "",
+      ["name", ({ username }) => username],
+    ],
+    [t("Role"), ({ role }) => roleName(role), "", ["role", ({ role }) => role]],
+    [t("Description"), ({ description }) => h("span", { class: "clip" }, description || NONE), "wide"],
+    [t("Operations"), (user) => controls(user, refresh), "actions"],
+  ];
+  const view = (/** @type {Account[]} */ users) => table(t("Dashboard users"), users, columns, page);
+  const list = liveRegion(page.signal, (run) => get("users", {}, run), view, 10000);
   return card(
     t("Dashboard users"),
     button(t("Add a user"), () => editUser(null, refresh), { class: "primary" }),

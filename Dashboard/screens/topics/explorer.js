@@ -1,6 +1,6 @@
 // A live tree of the topics that a filter matches. The node is subscribed only while the tree is on screen.
 
-import { followMessages, get, session } from "../../core/api.js";
+import { followMessages, operate, session } from "../../core/api.js";
 import { h, patch, replace } from "../../core/dom.js";
 import { number } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
@@ -14,6 +14,7 @@ import { payloadPreview } from "../../components/payload.js";
 import { publisher } from "../../components/publish.js";
 import { badge, emptyState, messageOf, notice, toast } from "../../components/states.js";
 import { topicDetails } from "./details.js";
+import { confirmDeleteMatching } from "./retained.js";
 import { MAX_NODES, TopicTree } from "./tree.js";
 
 /** @typedef {import("./tree.js").TopicNode} TopicNode */
@@ -59,6 +60,13 @@ function treeRow(node, { elapsed, isSelected, select, redraw }) {
     "aria-expanded": String(isOpen(node)),
     "aria-label": t("Levels below {topic}", { topic }),
   };
+  const value = last ? payloadPreview(last, 120) : isRetained && (node.retainedText ?? t("Binary payload"));
+  const clear = () =>
+    confirmDeleteMatching(`${topic}/#`, () => {
+      node.forgetRetained();
+      redraw();
+    });
+  const clearing = t("Delete the retained messages at and below {topic}", { topic: topic || "/" });
   return h(
     "div",
     { class: "topic", "aria-current": isSelected && "true" },
@@ -68,7 +76,8 @@ function treeRow(node, { elapsed, isSelected, select, redraw }) {
       "aria-label": topic || "/",
     }),
     isRetained && badge("neutral", t("Retained")),
-    h("span", { class: "value clip mono muted" }, last && payloadPreview(last, 120)),
+    h("span", { class: "value clip mono muted" }, value),
+    node.hasRetainedBelow() && button(icon("delete"), clear, { class: "plain", "aria-label": clearing, title: clearing }),
     h("small", { class: "muted" }, `${number(node.rate(elapsed))}/s`),
   );
 }
@@ -85,7 +94,7 @@ export function explorer(page) {
   ];
   const [nextStream, nextSelection] = [latestOnly(page.signal), latestOnly(page.signal)];
   const message = publisher("");
-  const state = { tree: new TopicTree(), phase: "idle", skipped: 0, failure: "", selected: "" };
+  const state = { tree: new TopicTree(), phase: "idle", skipped: 0, retained: 0, failure: "", selected: "" };
 
   /** @param {TopicNode} node */
   function select(node) {
@@ -116,6 +125,8 @@ export function explorer(page) {
     const words = [
       { live: t("Live"), connecting: t("Connecting"), paused: t("Paused"), hidden: t("Paused") }[phase],
       t("{n} message|{n} messages", { n: tree.root.counts.total }),
+      state.retained > MAX_RETAINED &&
+        t("The first {n} of {count} retained messages", { n: MAX_RETAINED, count: state.retained }),
       skipped > 0 && t("{n} skipped", { n: skipped }),
     ];
     patch(
@@ -154,9 +165,11 @@ export function explorer(page) {
     const [signal, topic, { tree }] = [nextStream(), page.query.get("filter") ?? "#", state];
     Object.assign(state, { phase: "connecting", failure: "" });
     try {
-      /** @type {Listing<RetainedMessage>} */
-      const retained = await get("mqtt/retainer/messages", { topic, limit: MAX_RETAINED }, signal);
-      for (const each of retained.data) Object.assign(tree.path(each.topic).at(-1) ?? {}, { isRetained: true });
+      /** @type {{ data: { topic: string, text?: string }[], count: number }} */
+      const retained = await operate("retainer.previews", { filter: topic, offset: 0, limit: MAX_RETAINED }, signal);
+      for (const each of retained.data)
+        Object.assign(tree.path(each.topic).at(-1) ?? {}, { isRetained: true, retainedText: each.text });
+      state.retained = retained.count;
       for await (const { messages, skipped } of followMessages(topic, signal)) {
         messages.forEach((each) => tree.add(each));
         Object.assign(state, { phase: "live", skipped: state.skipped + skipped });

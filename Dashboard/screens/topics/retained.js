@@ -27,6 +27,15 @@ function decoded(base64) {
 }
 
 /**
+ * @param {WithPayload & { payload: string }} message its payload in base64
+ * @returns the payload as text if it is UTF-8
+ */
+export function readablePayload({ payload, payload_decoded: typed }) {
+  const text = decoded(payload);
+  return { payload: text ?? payload, payload_encoding: text === null ? "base64" : "plain", payload_decoded: typed };
+}
+
+/**
  * @param {string} topic
  * @param {AbortSignal} [signal]
  * @returns {Promise<LiveMessage | null>}
@@ -37,8 +46,6 @@ export async function loadRetained(topic, signal) {
   /** @type {(RetainedMessage & WithPayload & { payload: string }) | null} */
   const found = await operate("retainer.show", { id: topic }, signal).catch(orNull);
   if (!found) return null;
-  const text = decoded(found.payload);
-  const payload = { payload: text ?? found.payload, payload_encoding: text === null ? "base64" : "plain" };
   return {
     id: found.msgid,
     topic,
@@ -46,8 +53,7 @@ export async function loadRetained(topic, signal) {
     retain: true,
     timestamp: Date.parse(found.publish_at),
     clientid: found.from_clientid,
-    ...payload,
-    payload_decoded: found.payload_decoded,
+    ...readablePayload(found),
   };
 }
 
@@ -62,6 +68,26 @@ export function confirmDeleteRetained(topic, refresh) {
     isDestructive: true,
     content: h("p", { class: "wrap" }, t("New subscribers of {topic} will not receive it.", { topic })),
     action: () => operate("retainer.clean", { id: topic }).then(refresh),
+  });
+}
+
+/**
+ * @param {string} filter
+ * @param {() => void} refresh
+ */
+export async function confirmDeleteMatching(filter, refresh) {
+  const { count: n } = (await get("mqtt/retainer/messages", { topic: filter, limit: 1 })).meta;
+  if (!n) throw new Error(t("No retained messages"));
+  const text = t(
+    "{n} retained message matches {filter}. It is deleted on all nodes, and cannot be restored.|{n} retained messages match {filter}. They are deleted on all nodes, and cannot be restored.",
+    { n, filter },
+  );
+  confirm({
+    title: t("Delete retained messages"),
+    verb: t("Delete"),
+    isDestructive: true,
+    content: h("p", { class: "wrap" }, text),
+    action: () => operate("retainer.clean", { id: filter }).then(refresh),
   });
 }
 
@@ -80,12 +106,13 @@ export function retainedList(page) {
       button(t("Payload"), () => showPayload(topic), { class: "plain" }),
       button(t("Delete"), () => confirmDeleteRetained(topic, refresh), { class: "plain" }),
     ];
+  const timeOf = (/** @type {RetainedMessage} */ message) => Date.parse(message.publish_at);
   /** @type {import("../../components/table.js").Column<RetainedMessage>[]} */
   const columns = [
-    [t("Topic"), ({ topic }) => h("span", { class: "mono" }, shortened(topic))],
+    [t("Topic"), ({ topic }) => h("span", { class: "mono" }, shortened(topic)), "", ["topic", ({ topic }) => topic]],
     ["QoS", ({ qos }) => qos, "number wide"],
-    [t("Client"), (message) => clientLink(message.from_clientid), "wide"],
-    [t("Time"), (message) => timeLabel(Date.parse(message.publish_at)), "wide"],
+    [t("Client"), (message) => clientLink(message.from_clientid), "wide", ["client", (message) => message.from_clientid]],
+    [t("Time"), (message) => timeLabel(timeOf(message)), "wide", ["time", timeOf]],
     [t("Operations"), controls, "actions"],
   ];
   const list = pagedTable(page, {

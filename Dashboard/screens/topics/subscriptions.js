@@ -13,10 +13,15 @@ const FILTERS = ["match_topic", "topic", "clientid"];
 export function subscriptionList(page) {
   /** @type {import("../../components/table.js").Column<Subscription>[]} */
   const columns = [
-    [t("Topic filter"), ({ topic }) => h("span", { class: "mono" }, shortened(topic))],
-    [t("Client"), ({ clientid }) => clientLink(clientid)],
-    ["QoS", ({ qos }) => qos, "number"],
-    [t("Node"), ({ node }) => node, "wide"],
+    [
+      t("Topic filter"),
+      ({ topic }) => h("span", { class: "mono" }, shortened(topic)),
+      "",
+      ["topic", ({ topic, clientid }) => `${topic} ${clientid}`],
+    ],
+    [t("Client"), ({ clientid }) => clientLink(clientid), "", ["client", ({ clientid }) => clientid]],
+    ["QoS", ({ qos }) => qos, "number", ["qos", ({ qos }) => qos]],
+    [t("Node"), ({ node }) => node, "wide", ["node", ({ node }) => node]],
   ];
   const list = pagedTable(page, {
     label: t("Subscriptions"),

@@ -48,6 +48,8 @@ export class TopicNode {
     /** @type {Map<string, [time: number, value: number][]>} */
     this.series = new Map();
     this.isRetained = false;
+    /** @type {string | undefined} the beginning of the payload that was retained when the exploration began; undefined if it is binary */
+    this.retainedText = undefined;
     /** @type {boolean | undefined} what the user has chosen */
     this.isOpen = undefined;
     /** Messages on it and below it: in all, and in the last two periods. */
@@ -70,6 +72,17 @@ export class TopicNode {
   rate(elapsed) {
     const { current, previous, period } = this.turn(elapsed);
     return (1000 * (current + previous)) / Math.max(1000, (elapsed % PERIOD) + (period ? PERIOD : 0));
+  }
+
+  /** @returns {boolean} whether a topic below it has a retained message */
+  hasRetainedBelow() {
+    return [...this.children.values()].some((child) => child.isRetained || child.hasRetainedBelow());
+  }
+
+  /** After the retained messages on it and below it have been deleted. */
+  forgetRetained() {
+    this.isRetained = false;
+    for (const child of this.children.values()) child.forgetRetained();
   }
 
   /** @param {LiveMessage} message */

@@ -1,0 +1,53 @@
+// The tabs of the authenticators and of the authorizers.
+
+import { get, session } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { card, padded } from "../../components/layout.js";
+import { liveRegion } from "../../components/states.js";
+import { loadChains } from "./chain/model.js";
+import { chainCards } from "./chain/view.js";
+import { listenerNotices } from "./login.js";
+import { loginTest } from "./login-test.js";
+import { defaultState } from "./rules.js";
+
+const INTERVAL = 5000;
+
+/** @param {Page} page */
+export function authenticatorList({ signal }) {
+  const refresh = () => region.refresh();
+  const test = session.isAdministrator && loginTest({});
+  /** @param {[Chains, Listener[]]} answers */
+  const view = ([chains, listeners]) => {
+    if (test) test.offer(listeners.map(({ id }) => id));
+    const order = t("They are asked in this order, and the first that knows a client decides. A client that none knows is refused.");
+    return chainCards(chains, [h("p", { class: "muted" }, order), listenerNotices(listeners)], refresh);
+  };
+  /** @type {ReturnType<typeof liveRegion>} */
+  const region = liveRegion(
+    signal,
+    (run) => Promise.all([loadChains("authentication", run), get("listeners", {}, run)]),
+    view,
+    INTERVAL,
+  );
+  return [region.element, test && card(t("Test a login"), null, padded(test.element))];
+}
+
+/** @param {Page} page */
+export function authorizerList({ signal }) {
+  const refresh = () => region.refresh();
+  /** @param {[Chains, { no_match: string }]} answers */
+  const view = ([chains, settings]) => {
+    const order = t("They are asked in this order, and the first with a rule for a request decides.");
+    const explanation = [h("p", { class: "muted" }, order), defaultState(settings.no_match === "allow", refresh)];
+    return chainCards(chains, explanation, refresh);
+  };
+  /** @type {ReturnType<typeof liveRegion>} */
+  const region = liveRegion(
+    signal,
+    (run) => Promise.all([loadChains("authorization", run), get("authorization/settings", {}, run)]),
+    view,
+    INTERVAL,
+  );
+  return region.element;
+}

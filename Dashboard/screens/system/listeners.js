@@ -1,0 +1,76 @@
+// The listeners, with their address, state and certificate on each node.
+
+import { get } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { number, timestamp } from "../../core/format.js";
+import { t } from "../../core/i18n.js";
+import { boundURL } from "../../components/addresses.js";
+import { byHealth, healthBadge, healthRank, healthText } from "../../components/health.js";
+import { card } from "../../components/layout.js";
+import { loginCell } from "../../components/logins.js";
+import { badge } from "../../components/states.js";
+import { listTable } from "../../components/table.js";
+
+/**
+ * @param {Listener} listener
+ * @param {NodeListener} on
+ */
+function certificate({ type }, { details }) {
+  if (type !== "ssl" && type !== "wss") return null;
+  if (!details?.certificate_expires_at) return t("Its certificate's expiry date is unknown.");
+  return t("Its certificate is valid until {date}.", { date: timestamp(Date.parse(details.certificate_expires_at)).slice(0, 10) });
+}
+
+/** @param {Listener} listener */
+function nodeLines(listener) {
+  const { node_status: statuses, login } = listener;
+  const silent = login.unknown_nodes.filter((name) => !statuses.some(({ node }) => node === name));
+  const isCluster = statuses.length + silent.length > 1;
+  const line = (/** @type {NodeListener} */ on) => {
+    const notes = [certificate(listener, on), on.details?.proxy_protocol === "on" && t("It accepts only connections from a proxy.")];
+    return h(
+      "li",
+      {},
+      h(
+        "div",
+        { class: "row" },
+        isCluster && h("span", {}, on.node),
+        h("code", {}, boundURL(listener, on)),
+        on.status.running ? badge("neutral", t("Listening")) : badge("warning", t("Stopped")),
+      ),
+      notes.some(Boolean) && h("small", { class: "below muted" }, notes.filter(Boolean).join(" ")),
+    );
+  };
+  const unknown = (/** @type {string} */ node) =>
+    h("li", {}, h("div", { class: "row" }, h("span", {}, node), badge("warning", t("Did not answer"))));
+  return h("ul", { class: "listener-nodes" }, statuses.map(line), silent.map(unknown));
+}
+
+/** @param {Listener} listener */
+function healthCell({ health }) {
+  return [healthBadge(health), health.next && h("small", { class: "below wrap cause" }, healthText(health))];
+}
+
+/** @param {Listener} listener */
+function connections({ status: { current_connections: count, max_connections: limit } }) {
+  return [number(count), typeof limit === "number" && h("small", { class: "below muted" }, t("Limit"), " ", number(limit))];
+}
+
+/** @param {Page} page */
+export function listenerList(page) {
+  const list = listTable(page, {
+    label: t("Listeners"),
+    load: (signal) => /** @type {Promise<Listener[]>} */ (get("listeners", {}, signal)),
+    states: /** @type {import("../../components/state-filter.js").States<Listener>} */ (byHealth()),
+    columns: [
+      [t("Listener"), ({ id }) => h("strong", {}, id), "", ["id", ({ id }) => id]],
+      [t("Health"), healthCell, "grow", ["health", healthRank]],
+      [t("Address"), nodeLines, "grow"],
+      [t("Login"), loginCell, "grow"],
+      [t("Connections"), connections, "number wide", ["connections", ({ status }) => status.current_connections]],
+    ],
+    empty: () => h("p", { class: "padded muted" }, t("No listener is running.")),
+  });
+  list.element.classList.add("listeners");
+  return card("", null, list.element, h("p", { class: "card-footer" }, t("Listeners are set in each node's sluice.yaml.")));
+}
