@@ -157,7 +157,7 @@ struct RunningNode {
     }
 
     /// Files that are wrong are the end of the start, unless a cluster has rules that can run. Files that the cluster has not
-    /// taken yet are offered again. [ADR-0014]
+    /// taken yet are offered again. [ADR-0036]
     private static func mayStart(_ report: RuleLoadReport) -> Bool {
         report.isActive || report.refusal != nil || report.generation > 0
     }
