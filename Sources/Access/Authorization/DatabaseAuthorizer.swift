@@ -54,8 +54,11 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
             switch result {
             case .success(let rows): done(opinion(rows, client, question, request))
             case .failure(let error):
-                if error.kind == .data { raiseAlarm(error.description, client, request) }
-                done(error.concernsValue ? .denies : .fails)
+                switch error.kind {
+                case .data: done(unreadable(error.description, client, question, request))
+                case .parameter, .request: done(.denies)
+                case .connection, .connectionLimit, .timeout, .statement: done(.fails)
+                }
             }
         }
     }
@@ -82,8 +85,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
             lines.warning(
                 "An access rule in \(Server.title) is malformed; access is denied.",
                 metadata: ["client.id": "\(client.clientID.escaped)", "error": "\(error.description.escaped)"])
-            raiseAlarm(error.description, client, request)
-            return .denies
+            return unreadable(error.description, client, question, request)
         }
     }
 
@@ -113,11 +115,16 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         return try AccessRule(SubmittedRule(rule).stored)
     }
 
-    private func raiseAlarm(_ cause: String, _ client: ClientAccess, _ request: RowAlarm.Request) {
+    /// Raises the alarm. A message gets no decision, since a denied one of MQTT 3 is acknowledged and dropped. A subscription is
+    /// denied, since a resumed one would outlast a failure, and the rule may be meant to end it.
+    private func unreadable(
+        _ cause: String, _ client: ClientAccess, _ question: AccessQuestion, _ request: RowAlarm.Request
+    ) -> RemoteOpinion {
         let place = rowAlarm.place(in: pool.query, client.bytes)
         rowAlarm.raise(
             "A rule in \(Server.title) for \(place) cannot be read: \(cause.prefix(500).description.escaped)",
             for: request)
+        return question.action == .publish ? .fails : .denies
     }
 }
 

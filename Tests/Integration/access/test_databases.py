@@ -18,6 +18,7 @@ from support.access_databases import (
 from support.api import serve
 from support.broker import free_port
 from support.cluster import alarms, status
+from support.mqtt import Closed
 from support.processes import PASSWORD
 from support.waiting import wait_for
 
@@ -98,6 +99,18 @@ def test_a_row_that_cannot_be_read_denies_only_its_user(sluice, client, store):
     store.repair_rule(rules, "ada", "t")
     assert (login(node, "bob"), suback(ada, "t")) == (0, [0])
     wait_for(lambda: alarms(node) == [])
+
+
+def test_an_mqtt_3_message_is_not_acknowledged_while_its_rule_is_malformed(sluice, client, store):
+    rules, source = store.rules([("ada", "maybe", "t", None, None)])
+    node = store.start(sluice, store.users()[1], source)
+    reader, device = (client(node, username=name, password="pw") for name in ("root", "ada"))
+    reader.subscribe("t", qos=1)
+    with pytest.raises(Closed):
+        device.publish("t", "first", qos=1)
+    store.repair_rule(rules, "ada", "t")
+    client(node, username="ada", password="pw").publish("t", "again", qos=1)
+    assert reader.message().payload == b"again"
 
 
 def test_only_the_same_lookup_ends_the_alarm_about_a_row(sluice, store):
