@@ -334,18 +334,13 @@ final class PublishHandler {
             PublishView.forwardableProperties(of: packet.properties, to: properties)
             message.properties = properties.bytes
         }
-        let effect = topics.delay(message, until: dueAt)
-        publication.storage.formUnion(effect ?? [])
-        // An MQTT 3 client is not told that the store of delayed messages is full.
-        if !publication.storage.isEmpty, effect != nil || !connection.isV5,
-            !awaitStorage(packet, publication, session, connection)
-        {
+        guard let effect = topics.delay(message, until: dueAt) else {
+            if packet.qos != .atMostOnce { refuseUnstored(packet, session, connection) }
             return
         }
-        let reason: ReasonCode = effect != nil || !connection.isV5 ? .success : .quotaExceeded
-        // An error ends the QoS 2 flow and frees its identifier. [MQTT-4.3.3-9]
-        if packet.qos == .exactlyOnce, reason.isError { endFlow(of: packet, session) }
-        connection.writer.answer(packet, reason)
+        publication.storage.formUnion(effect)
+        guard publication.storage.isEmpty || awaitStorage(packet, publication, session, connection) else { return }
+        connection.writer.answer(packet, .success)
     }
 
     /// MQTT 5 gets 0x99 also before a DISCONNECT, so that it does not send the message again. MQTT 3 can only be

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from support.access import suback
+from support.mqtt import PUBACK, PUBREC, Closed
 from support.waiting import wait_for
 
 
@@ -25,6 +26,23 @@ def test_delayed_messages_are_listed_deleted_and_published(sluice, client):
     broker.ctl("delayed", "delete", "late/c")
     assert broker.ctl("delayed", "delete", "late/c", check=False).returncode == 4
     assert "No delayed messages" in broker.ctl("delayed", "list").stdout
+
+
+@pytest.mark.parametrize("qos", [1, 2])
+def test_an_mqtt_3_message_beyond_the_delayed_limit_is_not_acknowledged(sluice, client, qos):
+    broker = sluice({"delayed": {"max_delayed_messages": 1}})
+    sender = client(broker, "sender", clean=False)
+    sender.publish("$delayed/600/first", b"x", qos=qos)
+    sender.publish("$delayed/600/dropped", b"x")
+    sender.ping()
+    with pytest.raises(Closed):
+        sender.send(sender.publish_packet("$delayed/600/second", b"x", qos, identifier=9))
+        sender.reply(PUBACK if qos == 1 else PUBREC, 9)
+    broker.ctl("delayed", "delete", "first")
+    sender = client(broker, "sender", clean=False)
+    sender.send(sender.publish_packet("$delayed/600/second", b"x", qos, identifier=9, duplicate=True))
+    sender.reply(PUBACK if qos == 1 else PUBREC, 9)
+    assert [each["topic"] for each in broker.ctl_json("delayed", "list")] == ["second"]
 
 
 def test_system_topics_are_the_brokers_unless_a_rule_names_them(sluice, client, tmp_path):
