@@ -52,9 +52,10 @@ final class AccessReview {
         return !claimed.utf8.elementsEqual(user.utf8)
     }
 
-    /// Closes the connection without its will. A persistent session keeps its queue for the client to log in and resume.
+    /// Drops the will, and closes the connection. A persistent session keeps its queue for the client to log in and resume.
     private func disconnectIfLoginIsMissing(_ session: Session) {
-        guard let connection = session.connection, lacksLogin(session.access) else { return }
+        guard lacksLogin(session.access) else { return }
+        guard let connection = session.connection else { return sessions.dropDelayedWill(of: session) }
         context.lines.warning(
             "A client without a login was disconnected: its listener requires one.",
             metadata: [

@@ -225,6 +225,13 @@ final class SessionTable {
         previous.close(reason: isDiscarded ? "discarded" : "takenover", code: .sessionTakenOver)
     }
 
+    func dropDelayedWill(of session: Session) {
+        guard session.will != nil else { return }
+        session.will = nil
+        session.willAt = nil
+        persistence?.saveRecord(of: session)
+    }
+
     /// Ends a client's connection and session.
     func kick(_ session: Session, reason: DropReason, publishesWill: Bool) {
         if !publishesWill { session.will = nil }

@@ -13,6 +13,7 @@ from support.scram import Scram
 from support.waiting import wait_for
 
 AUTH = 15
+WILL_DELAY = 0x18
 NOT_AUTHORIZED = 0x87
 AUTHENTICATOR = "authentication/password_based:built_in_database"
 PUMP = {"username": "pump", "password": "s3cret"}
@@ -47,6 +48,19 @@ def client_ids(node):
 def refusals(node):
     lines = [json.loads(line) for line in node.output.splitlines() if line.startswith("{")]
     return [line for line in lines if line["msg"] == "A client was refused."]
+
+
+def test_requiring_a_login_drops_the_delayed_will_of_a_client_that_had_none(sluice, client):
+    node = serve(sluice)
+    node.ctl("users", "add", "pump", "s3cret")
+    client(node, "gone", will=Will("will/gone", properties={WILL_DELAY: 3600}), **PERSISTENT).close()
+    wait_for(lambda: not node.ask("clients show", "gone")["connected"])
+    node.api.post("authentication", BUILT_IN)
+    watcher = client(node, **PUMP)
+    watcher.subscribe("will/#")
+    # The end of a session publishes its will at once.
+    node.ctl("clients", "kick", "gone")
+    watcher.nothing_came("will/marker")
 
 
 def test_requiring_a_login_disconnects_the_clients_that_have_none(sluice, client):
