@@ -60,7 +60,8 @@ struct `An imported access list` {
         switch Int.random(in: 0..<5, using: &random) {
         case 0: return Part(text: "{\(name), [{qos, [1, 2]}]}") { applies($1) && $1.qos > 0 }
         case 1:
-            return Part(text: "{\(name), [{retain, true}]}") {
+            // Of two options, the first counts.
+            return Part(text: "{\(name), [{retain, true}, {retain, false}]}") {
                 applies($1) && ($1.action == .subscribe || $1.isRetained)
             }
         default: return Part(text: name) { applies($1) }

@@ -96,6 +96,7 @@ package enum ErlangAccessList {
             case .list(let options) = parts[1]
         else { return nil }
         var levels: [ErlangTerm] = []
+        var retain: String?
         for option in options {
             guard case .tuple(let pair) = option, pair.count == 2 else { return nil }
             switch (pair[0], pair[1]) {
@@ -103,12 +104,13 @@ package enum ErlangAccessList {
             // Erlang stores a list of small numbers like a text.
             case (.atom("qos"), .string(let bytes)) where !bytes.isEmpty: levels += bytes.utf8.map { .atom("\($0)") }
             case (.atom("qos"), .atom): levels.append(pair[1])
-            case (.atom("retain"), .atom("all")): break
-            case (.atom("retain"), .atom(let flag)) where Bool(flag) != nil: keys["retain"] = .flag(flag == "true")
+            // EMQX reads the first.
+            case (.atom("retain"), .atom(let flag)) where flag == "all" || Bool(flag) != nil: retain = retain ?? flag
             default: return nil
             }
         }
         guard let qos = list(levels, number) else { return nil }
+        if let flag = retain.flatMap({ Bool($0) }) { keys["retain"] = .flag(flag) }
         keys["qos"] = qos.unlessBlank
         return keys
     }
