@@ -75,11 +75,19 @@ enum TextList {
             switch member.value.kind {
             case .string, .atom, .boolean, .integer, .bigInteger, .float:
                 room[used] = .string(member.key)
-                room[used + 1] = try member.value.text(in: context.arena)
+                room[used + 1] = try exactText(member.value, context.arena)
                 used += 2
             case .undefined, .null, .bitString, .array, .object: continue
             }
         }
         return .array(UnsafeBufferPointer(rebasing: room[0..<used]))
+    }
+
+    /// Differs from EMQX, which cuts a float to six decimals.
+    private static func exactText(_ scalar: Value, _ arena: Arena) throws(EvaluationError) -> Value {
+        guard scalar.kind == .float else { return try scalar.text(in: arena) }
+        arena.scratch.removeAll()
+        try arena.appendJSON(scalar, to: arena.scratch)
+        return try arena.string(copying: arena.scratch.bytes)
     }
 }
