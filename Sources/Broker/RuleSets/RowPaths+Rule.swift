@@ -35,11 +35,11 @@ extension RowPaths {
 
     private mutating func add(_ gate: RowGateSettings) {
         for case let key? in [gate.onChange?.key, gate.suppress?.key, gate.throttle?.key] {
-            add(Template.compile(key, extensions: gate.extensions).placeholders)
+            add(Template.compile(key: key, extensions: gate.extensions).placeholders)
         }
         for field in gate.onChange?.fields ?? [] {
             if field.contains(".") {
-                add(Template.compile("${\(field)}").placeholders)
+                add(Template.compile(key: "${\(field)}").placeholders)
             } else {
                 add([Array(field.utf8)])
             }

@@ -22,9 +22,11 @@ struct GateDigests: Sendable {
     private let tokenKey: Template?
 
     init(_ settings: RowGateSettings) {
-        func template(_ key: String?) -> Template? { key.map { Template.compile($0, extensions: settings.extensions) } }
+        func template(_ key: String?) -> Template? {
+            key.map { Template.compile(key: $0, extensions: settings.extensions) }
+        }
         fields = settings.onChange?.fields.map { name in
-            name.contains(".") ? .path(Template.compile("${\(name)}")) : .member(Array(name.utf8))
+            name.contains(".") ? .path(Template.compile(key: "${\(name)}")) : .member(Array(name.utf8))
         }
         changeKey = template(settings.onChange?.key)
         windowKey = template(settings.suppress?.key)

@@ -39,7 +39,7 @@ package final class StatefulRule: Sendable {
             }
         } else if let alarm = settings.alarm {
             kind = alarm.isSilence ? .silent : .sustained
-            let key = alarm.key.map { Template.compile($0, extensions: settings.filters.extensions) }
+            let key = alarm.key.map { Template.compile(key: $0, extensions: settings.filters.extensions) }
             lastLayout = InputLayout(key: .alarm(key), row: alarm.isSilence ? .silent : .sustained, width: 2)
             parts = [alarm.key ?? ""] + (compiled.options.alarm?.duration == nil ? [] : ["own durations"])
         } else {

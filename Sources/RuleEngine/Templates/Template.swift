@@ -102,6 +102,12 @@ package final class Template: Sendable {
         return Template(parser, missing)
     }
 
+    /// The key of an alarm or a filter, or a path of `on_change`. EMQX has none of them, and a name that stayed text would
+    /// give all rows one key.
+    package static func compile(key: String, extensions: Bool = false) -> Template {
+        compile(key, extensions: extensions, wideNames: true)
+    }
+
     /// Whether the byte is allowed in a placeholder's path.
     package static func isPathByte(_ byte: UInt8) -> Bool {
         switch byte {

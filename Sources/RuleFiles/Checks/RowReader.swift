@@ -15,7 +15,7 @@ struct RowReader {
     {
         let tracer = origins.overRow
         let own = TemplateSyntax(extensions: rule.extensions)
-        var readers = rule.references.templates.flatMap { templates(in: $0, syntax: own, tracer) }
+        var readers = rule.references.templates.flatMap { templates(in: $0, syntax: rule.keySyntax, tracer) }
         readers += rule.references.members.compactMap { RowReader(member: $0, tracer) }
         for use in rule.actions {
             if let condition = RowReader(expression: use.node["when"], isValue: false, tracer) {

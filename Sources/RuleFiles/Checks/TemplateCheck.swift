@@ -7,7 +7,8 @@ enum TemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
         guard let outputs = rule.outputs else { return [] }
         let own = TemplateSyntax(extensions: rule.extensions)
-        var check = Check(outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), syntax: own)
+        var check = Check(
+            outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), syntax: rule.keySyntax)
         for node in rule.references.templates { check.read(node) }
         for node in rule.references.members { check.readMember(node) }
         for use in rule.actions {
@@ -25,6 +26,11 @@ enum TemplateCheck {
         }
         return check.problems
     }
+}
+
+extension RuleDefinition {
+    /// As ``Template/compile(key:extensions:)`` reads the keys of its alarm and filters.
+    var keySyntax: TemplateSyntax { TemplateSyntax(extensions: extensions, names: .wide) }
 }
 
 /// The check of one rule's templates.

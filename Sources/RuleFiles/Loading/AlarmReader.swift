@@ -42,7 +42,7 @@ struct AlarmReader {
     /// The field that is the whole key; empty if there is none.
     private static func keyField(_ key: String?) -> String {
         guard let key else { return "clientid" }
-        let template = Template.compile(key)
+        let template = Template.compile(key: key)
         guard template.isSingleValue, let path = template.placeholders.first?.path, path.count == 1 else { return "" }
         return path[0]
     }
@@ -90,7 +90,7 @@ struct AlarmReader {
 
     private func checkKey(_ alarm: ConfigValues, _ context: inout ReadContext) {
         guard let key = alarm.node(StatefulFields.key), let text = key.text else { return }
-        let names = Template.compile(text, extensions: true).placeholders.compactMap(\.path.first)
+        let names = Template.compile(key: text, extensions: true).placeholders.compactMap(\.path.first)
         if let name = names.first(where: compiled.unpartitionedOutputs.contains) {
             context.report(
                 key.problem(
