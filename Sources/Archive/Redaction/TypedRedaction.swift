@@ -40,7 +40,7 @@ struct TypedRedaction {
     /// - Returns: nil if the payload can be stored as it is. One that cannot be decoded or encoded becomes empty.
     func redacted(_ bytes: Bytes, as codec: any PayloadCodec) -> Value? {
         do throws(EvaluationError) {
-            if codec === CBORCodec.shared || codec === MessagePackCodec.shared {
+            if codec is CBORCodec || codec is MessagePackCodec {
                 return try redacted(selfDescribing: bytes, codec)
             }
             let rest =

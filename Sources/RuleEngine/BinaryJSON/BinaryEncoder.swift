@@ -1,14 +1,18 @@
 internal import Buffers
 
-/// Values to CBOR or MessagePack, each in its shortest form. Keys are strings, in ascending order.
+/// Values to CBOR or MessagePack, each in its shortest form. Keys are in the order of their text.
 struct BinaryEncoder<Format: BinaryFormat> {
     private let output: OutputBuffer
     /// The output must not get longer: a value may hold the same part many times.
     private let end: Int
+    private let hasIntegerKeys: Bool
 
+    /// - Parameter integerKeys: whether a key that is the text of an integer becomes that integer.
     /// - Throws: also ``EvaluationError/memoryLimit`` beyond the arena's limit of a text.
-    static func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
-        try Self(output: output, end: output.count + arena.limit).append(value, depth: 0)
+    static func encode(_ value: Value, integerKeys: Bool = false, to output: OutputBuffer, in arena: Arena)
+        throws(EvaluationError)
+    {
+        try Self(output: output, end: output.count + arena.limit, hasIntegerKeys: integerKeys).append(value, depth: 0)
     }
 
     private func append(_ value: Value, depth: Int) throws(EvaluationError) {
@@ -37,11 +41,31 @@ struct BinaryEncoder<Format: BinaryFormat> {
             }
         }
         for member in container.members {
-            append(string: member.key)
+            if hasIntegerKeys, let number = Self.integer(ofKey: member.key) {
+                Format.append(integer: number, to: output)
+            } else {
+                append(string: member.key)
+            }
             do throws(EvaluationError) { try append(member.value, depth: depth) } catch .encodePayload(let fault) {
                 throw .encodePayload(fault.under(key: member.key))
             }
         }
+    }
+
+    /// Only the text that the decoder makes of an integer, so that `1` and `01` stay two keys.
+    private static func integer(ofKey key: Bytes) -> Int? {
+        let sign = key.first == UInt8(ascii: "-") ? -1 : 1
+        let digits = key.dropFirst(sign < 0 ? 1 : 0)
+        guard let first = digits.first, first != UInt8(ascii: "0") || key.count == 1 else { return nil }
+        var number = 0
+        for byte in digits {
+            guard case let digit = Int(byte) - 0x30, (0...9).contains(digit) else { return nil }
+            let tens = number.multipliedReportingOverflow(by: 10)
+            let sum = tens.partialValue.addingReportingOverflow(sign * digit)
+            guard !tens.overflow, !sum.overflow else { return nil }
+            number = sum.partialValue
+        }
+        return number
     }
 
     private func append(string: Bytes) {

@@ -2,7 +2,13 @@ package import Buffers
 
 /// CBOR. [RFC 8949]
 package final class CBORCodec: PayloadCodec {
-    package static let shared = CBORCodec()
+    /// It writes a key such as `-2` as an integer, as SenML, COSE and LwM2M demand. [RFC 8428 §6]
+    package static let shared = CBORCodec(integerKeys: true)
+    static let withTextKeys = CBORCodec(integerKeys: false)
+
+    private let hasIntegerKeys: Bool
+
+    private init(integerKeys: Bool) { hasIntegerKeys = integerKeys }
 
     package var type: PayloadType { .any }
 
@@ -15,7 +21,7 @@ package final class CBORCodec: PayloadCodec {
     }
 
     package func encode(_ value: Value, to output: OutputBuffer, in arena: Arena) throws(EvaluationError) {
-        try BinaryEncoder<CBORFormat>.encode(value, to: output, in: arena)
+        try BinaryEncoder<CBORFormat>.encode(value, integerKeys: hasIntegerKeys, to: output, in: arena)
     }
 
     package func reader(of paths: [SlotPath]) -> (any PayloadPathReader)? {

@@ -42,10 +42,13 @@ package final class PayloadDeclaration: Sendable {
     /// Tells it from other declarations without counting a reference.
     let serial = CacheSerial.next()
 
-    /// - Parameter message: for protobuf, and for no other format.
+    /// - Parameters:
+    ///   - message: for protobuf, and for no other format.
+    ///   - integerKeys: for CBOR; see ``CBORCodec/shared``.
     package init(
         name: String, topics: [String], format: Format, schemaName: String? = nil, message: ProtobufCodec? = nil,
-        validator: JSONSchemaValidator? = nil, onInvalid: InvalidAction = .pass, contentHash: String = ""
+        validator: JSONSchemaValidator? = nil, onInvalid: InvalidAction = .pass, integerKeys: Bool = true,
+        contentHash: String = ""
     ) {
         precondition((message != nil) == (format == .protobuf), "Protobuf, and only protobuf, has a message type.")
         self.name = name
@@ -57,7 +60,7 @@ package final class PayloadDeclaration: Sendable {
         self.contentHash = contentHash
         messageName = message?.name
         formatID = format.rawValue + (message.map { ":\($0.name):\(schemaName ?? "")" } ?? "")
-        codec = message ?? format.codec
+        codec = format == .cbor && !integerKeys ? CBORCodec.withTextKeys : message ?? format.codec
     }
 
     /// Whether it applies to a topic that matches its filters. Sparkplug's STATE messages are JSON or text.

@@ -54,7 +54,7 @@ struct DeclarationReader {
         return PayloadDeclaration(
             name: name, topics: values[PayloadFields.topics].map(\.text), format: format,
             schemaName: values[PayloadFields.schema], message: message, validator: validator,
-            onInvalid: values[PayloadFields.onInvalid],
+            onInvalid: values[PayloadFields.onInvalid], integerKeys: values[PayloadFields.integerKeys],
             contentHash: DefinitionContent(name, written, definition?.content.hash ?? "").hash)
     }
 
@@ -82,6 +82,9 @@ struct DeclarationReader {
         case let format? where format != .protobuf && values.isSet(PayloadFields.message):
             problem = values.problem(
                 .conflict, "only protobuf has a \"message\"", hint: "remove it", at: PayloadFields.message)
+        case let format? where format != .cbor && values.isSet(PayloadFields.integerKeys):
+            problem = values.problem(
+                .conflict, "only cbor has \"integer_keys\"", hint: "remove it", at: PayloadFields.integerKeys)
         case let format?: return format
         }
         context.report(problem)

@@ -38,9 +38,12 @@ enum PayloadFields {
     static let onInvalid = Field(
         "on_invalid", FieldType<PayloadDeclaration.InvalidAction>.choice, default: .pass, hotReload: true,
         doc: "What happens to a message that is malformed or breaks the schema.")
+    static let integerKeys = Field(
+        "integer_keys", .bool, default: true, hotReload: true,
+        doc: "For CBOR: whether a key such as \"-2\" is encoded as an integer, as in SenML, or as text.")
     static let description = Field("description", .string, default: "", hotReload: true, doc: "A note for people.")
 
-    static let all = FieldSet("payloads", [topics, format, schema, message, onInvalid, description])
+    static let all = FieldSet("payloads", [topics, format, schema, message, onInvalid, integerKeys, description])
 }
 
 /// An entry of `schema_validation.validations`. [EMQX schema_validation]

@@ -102,6 +102,9 @@ def rules():
         entries[f"{form}-again"] = rule(f"{form}_encode(json_decode(payload)) AS v", f"{form}/again", "${v}")
         entries[f"{form}-encode"] = rule(f"{form}_encode(json_decode(payload)) AS v", f"json/{form}", "${v}")
     payloads = {form: {"topics": f"{form}/#", "format": form} for form in FORMATS}
+    payloads["texts"] = {"topics": "texts/#", "format": "cbor", "integer_keys": False}
+    commands = [{"republish": {"topic": f"{root}/command", "payload": "${payload}"}} for root in ("cbor", "texts")]
+    entries["commands"] = {"sql": 'SELECT payload FROM "command"', "actions": commands}
     return json.dumps({"version": 1, "payloads": payloads, "rules": entries})
 
 
@@ -164,6 +167,17 @@ def test_byte_strings_survive_decoding_and_encoding(through, form):
     payloads = through(f"{form}/again", [dumps(choose, form, value) for value in sent])
     for value, payload in zip(sent, payloads, strict=True):
         assert exact(loads(form, payload)) == exact(value)
+
+
+def test_cbor_gets_integer_keys_unless_its_declaration_forbids_them(broker, client):
+    record = {-2: "valve", 0: "open", 2: 1, -(2**63): 0, "02": 0, "-0": 0, "-": 0, "2a": 0, str(2**63): 0}
+    device = client(broker)
+    device.subscribe("+/command")
+    device.publish("command", json.dumps([record]))
+    assert {each.topic: cbor2.loads(each.payload) for each in device.receive(2)} == {
+        "cbor/command": [record],
+        "texts/command": [{str(key): value for key, value in record.items()}],
+    }
 
 
 def test_short_floats(through):
