@@ -76,7 +76,7 @@ enum SparkplugRedaction {
     }
 
     /// A metric also matches by one of its folders.
-    private static func matches(_ name: Bytes, _ paths: MemberPaths, _ scratch: OutputBuffer, _ arena: Arena)
+    static func matches(_ name: Bytes, _ paths: MemberPaths, _ scratch: OutputBuffer, _ arena: Arena)
         throws(EvaluationError) -> Bool
     {
         guard paths.mayOccur(in: name, scratch: scratch) else { return false }

@@ -12,6 +12,8 @@ struct TypedRedaction {
     /// The row's column, and the declaration of the row's topic.
     private let payload: Bytes
     private let declaration: PayloadDeclaration?
+    /// The topic of a message that a rule may have made of Sparkplug metrics; otherwise nil.
+    private let metricTopic: Bytes?
     private let scratch: OutputBuffer
     private let arena: Arena
 
@@ -23,6 +25,9 @@ struct TypedRedaction {
         payload = row["payload"].bytes
         let topic = row["topic"].bytes
         declaration = topic.isEmpty ? nil : payloads.declaration(for: topic)
+        let isFromClient = !row["peerhost"].bytes.isEmpty || !row["peername"].bytes.isEmpty
+        let mayBeMetric = payloads.hasSparkplug && !isFromClient && declaration?.format != .sparkplug
+        metricTopic = mayBeMetric ? topic : nil
     }
 
     /// The format of a text that is the row's payload or, on a shard, that of the event which the row is made of.
@@ -66,6 +71,25 @@ struct TypedRedaction {
         let isUnnamed = row.members.contains { $0.key.equals("name") && $0.value.isUndefined }
         if isUnnamed, arena.declaredCodec is SparkplugCodec { return true }
         return try SparkplugRedaction.isRedacted(row, paths, scratch, arena)
+    }
+
+    /// Whether a rule has published the row's message under a redacted metric's name, as to `uns/${name}`.
+    func hasRedactedTopic() throws(EvaluationError) -> Bool {
+        guard let metricTopic, !payload.isEmpty else { return false }
+        return try SparkplugRedaction.matches(metricTopic, paths, scratch, arena)
+    }
+
+    /// For JSON in which a rule has published metrics, whose names are values.
+    /// - Returns: nil if it has no redacted metric.
+    func withoutMetrics(json: Bytes) throws(EvaluationError) -> Value? {
+        guard metricTopic != nil, paths.mayOccur(in: json, scratch: scratch), MemberFilter.isJSON(json),
+            let rest = try filter(.sparkplug).filtered(try JSON.decode(json, in: arena))
+        else { return nil }
+        guard !rest.isUndefined else { return .emptyString }
+        let mark = scratch.count
+        defer { scratch.truncate(to: mark) }
+        try JSON.append(rest, to: scratch, limit: arena.limit)
+        return try arena.string(copying: Bytes(rebasing: scratch.bytes[mark...]))
     }
 
     // MARK: Formats

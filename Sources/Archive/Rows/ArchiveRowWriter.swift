@@ -115,13 +115,16 @@ package struct ArchiveRowWriter {
             isRedacted = true
         }
         let rest: Value?
-        if typed?.isWithheld(payload.bytes) == true {
+        let hasRedactedTopic = try typed?.hasRedactedTopic() == true
+        if hasRedactedTopic || typed?.isWithheld(payload.bytes) == true {
             rest = .emptyString
         } else if let typed, let codec = typed.codec(of: payload.bytes) {
             rest = typed.redacted(payload.bytes, as: codec)
             if rest?.bytes.isEmpty == false { redactedMembers = try redaction.memberNames(in: arena) }
         } else {
-            rest = try redaction.redacted(payload: payload.bytes, scratch: scratch, arena: arena)
+            let plain = try redaction.redacted(payload: payload.bytes, scratch: scratch, arena: arena)
+            let withoutMetrics = try typed?.withoutMetrics(json: (plain ?? payload).bytes)
+            rest = withoutMetrics ?? plain
         }
         guard let rest else { return }
         payload = rest

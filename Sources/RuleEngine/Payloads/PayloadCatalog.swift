@@ -35,10 +35,10 @@ package final class PayloadCatalog: @unchecked Sendable {
 
     package var hasBinaryFormats: Bool { declarations.contains { $0.codec != nil } }
 
+    package var hasSparkplug: Bool { declarations.contains { $0.format == .sparkplug } }
+
     /// The columns that published messages and those of sources may have because of these declarations.
-    package var addedColumns: [String] {
-        declarations.contains { $0.format == .sparkplug } ? ["sparkplug_metrics"] : []
-    }
+    package var addedColumns: [String] { hasSparkplug ? ["sparkplug_metrics"] : [] }
 
     package func declaration(for topic: Bytes) -> PayloadDeclaration? {
         var position = -1

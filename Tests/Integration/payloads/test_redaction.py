@@ -33,6 +33,13 @@ OWN = {
     "actions": {"archive": {name: {"redact": ["password"]} for name in STATEMENTS}},
     "rules": {name: {"sql": sql, "actions": [f"archive:{name}"]} for name, sql in STATEMENTS.items()}
     | {
+        "uns": {
+            "sql": 'FOREACH payload.metrics DO item.name AS name, item.value AS value FROM "spBv1.0/uns/#"',
+            "actions": [
+                {"republish": {"topic": "safe/uns/${name}", "payload": "${value}", "qos": 1}},
+                {"republish": {"topic": "safe/metrics", "payload": '{"all": [${.}]}', "qos": 1}},
+            ],
+        },
         "pins": {"sql": 'SELECT payload.pin AS pin FROM "safe/car/replay"', "actions": REPUBLISH},
         "sums": {"sql": 'SELECT acc_sum(payload.pin) AS total FROM "safe/car/replay"', "actions": REPUBLISH},
     },
@@ -137,6 +144,16 @@ def test_a_sparkplug_metric_is_redacted_by_its_name_or_its_alias(node):
     data = field(1, 2) + metric(None, 1, SECRET) + metric(None, 77, SECRET) + field(3, 1)
     (row,) = stored(node, "spBv1.0/plant/NDATA/edge", data)
     assert archive.payload(row) == field(1, 2) + field(3, 1)
+
+
+def test_a_metric_is_redacted_where_a_rule_republishes_it(node):
+    birth = field(1, 1) + metric("Device/Password", 1, SECRET) + metric("Device/Model", 2, "x1") + field(3, 0)
+    publish(node, "spBv1.0/uns/NBIRTH/edge", birth)
+    by_topic = {row["topic"]: row["payload"] for row in rows(node, "safe/uns/#", 2, archive="safe")}
+    assert by_topic == {"safe/uns/Device/Password": "", "safe/uns/Device/Model": "x1"}
+    listed = [each for row in rows(node, "safe/metrics", 2, archive="safe") for each in json.loads(row["payload"])["all"]]
+    assert listed == [{"name": "Device/Model", "value": "x1"}]
+    assert [row["payload"] for row in stored(node, "safe/gpio/pin", b"high")] == ["high"]
 
 
 def test_redaction_follows_a_new_declaration_and_covers_a_rules_columns(sluice):
