@@ -132,12 +132,13 @@ package struct ArchiveRowWriter {
     }
 
     /// Events about a message that has a row of its own do not repeat its content.
-    private var hasContent: Bool {
-        let name = event.bytes
-        return name.equals("message.publish")
+    package static func hasContent(event name: Bytes, reason: Bytes) -> Bool {
+        name.equals("message.publish")
             || !(name.equals("message.delivered") || name.equals("message.acked") || name.equals("delivery.dropped")
-                || reason.bytes.equals("no_subscribers"))
+                || reason.equals("no_subscribers"))
     }
+
+    private var hasContent: Bool { Self.hasContent(event: event.bytes, reason: reason.bytes) }
 
     private func appendDetails(to output: OutputBuffer, _ mark: Int, _ arena: Arena) throws(EvaluationError) {
         if id.bytes.isEmpty { try Self.appendDetail(Value.string("peername").bytes, peerName, to: output, mark) }

@@ -14,6 +14,8 @@ package struct ArchiveRun {
     package struct Summary: Sendable {
         /// Lines that are events.
         package fileprivate(set) var messages = 0
+        /// Those of them that are published messages. Only these are checked.
+        package fileprivate(set) var published = 0
         /// Those that a declaration or a validation would stop. The rule does not see them.
         package fileprivate(set) var refused = 0
         /// Those that were not checked, because the archive has not stored all of them.
@@ -22,7 +24,7 @@ package struct ArchiveRun {
         package fileprivate(set) var checks: [CheckTally] = []
         /// Those that FROM takes.
         package fileprivate(set) var matched = 0
-        /// Those among them that the rule would misread; see ``RedactionLoss``.
+        /// Those among them that the rule would misread; see ``PayloadLoss``.
         package fileprivate(set) var skipped = 0
         /// Those that gave a row, or that a stateful rule's statement selected.
         package fileprivate(set) var passed = 0
@@ -129,6 +131,7 @@ package struct ArchiveRun {
     private mutating func evaluate(misfit: OfflineChecks.Verdict?) {
         let offline = offline
         summary.messages += 1
+        if event.kind == .messagePublish { summary.published += 1 }
         // Every line shows that the broker ran, whatever its topic. One without a time must not move a state's clock.
         let isTimed = event.timestamp != nil || !offline.isStateful || summary.messages == 1
         if isTimed {
@@ -147,9 +150,7 @@ package struct ArchiveRun {
         }
         summary.matched += 1
         if let fault = misfit?.fault { return receive(.failure(.encodePayload(fault))) }
-        guard event.loss(under: tried.rule.options.resources.payloads, in: arena) == nil else {
-            return summary.skipped += 1
-        }
+        guard event.loss(for: tried.rule, in: arena) == nil else { return summary.skipped += 1 }
         let before = (summary: summary, bytes: output.count)
         let isSelected = offline.feed(event) { output, _ in receive(output) }
         if summary.failed == before.summary.failed {

@@ -19,6 +19,8 @@ package final class ArchivedEvent: EventColumns {
     private let scratch = OutputBuffer()
     /// The line's payload, if that is an object or an array.
     private var structure: Value?
+    /// Its event had a payload, which the managed archive has not stored.
+    private var lacksPayload = false
 
     private static let encoding = Column("payload_encoding")
     private static let (detail, retain, reason) = (Column("detail"), Column("retain"), Column("reason"))
@@ -70,6 +72,7 @@ package final class ArchivedEvent: EventColumns {
         (kind, timestamp, topic) = (.messagePublish, nil, Bytes(start: nil, count: 0))
         source = nil
         structure = nil
+        lacksPayload = false
         var hasEvent = false
         for (index, member) in root.members.enumerated() {
             guard let column = column(member.key, index) else { continue }
@@ -103,11 +106,17 @@ package final class ArchivedEvent: EventColumns {
     package var isRedacted: Bool { self[Self.redacted].isTrue }
 
     /// Nil unless a rule would misread the payload, because of its redaction.
-    package func loss(under catalog: PayloadCatalog, in arena: Arena) -> RedactionLoss? {
+    package func loss(under catalog: PayloadCatalog, in arena: Arena) -> PayloadLoss? {
         guard isRedacted, !topic.isEmpty, self[.payload].isText, kind.columns.contains("payload"),
             let declaration = catalog.declaration(for: topic)
         else { return nil }
-        return RedactionLoss(of: self[.payload].bytes, members: self[Self.redactedMembers], declaration, in: arena)
+        return PayloadLoss(of: self[.payload].bytes, members: self[Self.redactedMembers], declaration, in: arena)
+    }
+
+    /// Nil unless the rule would misread the payload.
+    package func loss(for rule: CompiledRule, in arena: Arena) -> PayloadLoss? {
+        lacksPayload && rule.columns.contains("payload")
+            ? .notStored : loss(under: rule.options.resources.payloads, in: arena)
     }
 
     /// Gives a payload that the line has decoded the binary format of its topic, if that has one.
@@ -178,8 +187,11 @@ package final class ArchivedEvent: EventColumns {
         else { return }
         let (retain, reason) = (remove(Self.retain) ?? .undefined, remove(Self.reason) ?? .undefined)
         _ = remove(Self.encoding)
+        lacksPayload = !ArchiveRowWriter.hasContent(event: self[.event].bytes, reason: reason.bytes)
         for index in present.indices
-        where present[index] != .payload && values[index].kind == .string && values[index].bytes.isEmpty {
+        where (present[index] != .payload || lacksPayload) && values[index].kind == .string
+            && values[index].bytes.isEmpty
+        {
             values[index] = .undefined
         }
         func add(_ column: Column?, _ value: Value) {

@@ -47,8 +47,9 @@ package final class StatementComparison {
                 run.context.random = RandomSource(seed: seed)
                 run.advance(to: Int64(event.timestamp ?? 0) * 1_000_000, receive)
                 guard event.isTaken(by: rule) else { return }
-                if let loss = event.loss(under: rule.options.resources.payloads, in: arena) {
-                    return receive(.failure(.rejected(name: "redacted", reason: loss.explanation)), event)
+                if let loss = event.loss(for: rule, in: arena) {
+                    let name = loss == .notStored ? "payload_not_stored" : "redacted"
+                    return receive(.failure(.rejected(name: name, reason: loss.explanation)), event)
                 }
                 run.feed(event, receive)
             }

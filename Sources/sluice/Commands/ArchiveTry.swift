@@ -121,6 +121,9 @@ struct ArchiveTry {
             let gaps = summary.gaps == 1 ? "a gap" : "\(summary.gaps) gaps"
             text += "\nnote: it fired in \(gaps) of the archive; if the broker was down then, it would not have fired"
         }
+        if summary.skipped > 0 {
+            text += "\nnote: the rule skipped \(summary.skipped.counting("row")) with a redacted or unstored payload"
+        }
         if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
         return text + checks(summary)
     }
@@ -128,7 +131,7 @@ struct ArchiveTry {
     /// Empty without declarations and validations.
     private func checks(_ summary: ArchiveRun.Summary) -> String {
         guard !summary.checks.isEmpty else { return "" }
-        var text = "\n\(summary.refused) of \(summary.messages) messages would be refused"
+        var text = "\n\(summary.refused) of \(summary.published) messages would be refused"
         for check in summary.checks {
             let fate = check.onInvalid == .pass ? "published anyway" : "refused"
             let counts = "\(check.invalid) of \(check.checked) invalid" + (check.invalid > 0 ? ", \(fate)" : "")
@@ -137,10 +140,6 @@ struct ArchiveTry {
         }
         if summary.redacted > 0 {
             text += "\nnote: \(summary.redacted.counting("redacted message was", "redacted messages were")) not checked"
-        }
-        if summary.skipped > 0 {
-            text +=
-                "\nnote: the rule skipped \(summary.skipped) redacted messages, since it would read the removed parts as zeros"
         }
         return text
     }
@@ -167,10 +166,10 @@ struct ArchiveTry {
             "read_error": failure.map { .string($0) } ?? .null,
         ])
         if rule.hasAlarm { report["fired"] = .integer(summary.fired) }
+        report["skipped"] = .integer(summary.skipped)
         if !summary.checks.isEmpty {
             report["refused"] = .integer(summary.refused)
             report["redacted"] = .integer(summary.redacted)
-            report["skipped"] = .integer(summary.skipped)
             report["checks"] = .array(summary.checks.map { object(ofCheck: $0) })
         }
         return report.text

@@ -151,8 +151,8 @@ def test_a_metric_is_redacted_where_a_rule_republishes_it(node):
     publish(node, "spBv1.0/uns/NBIRTH/edge", birth)
     by_topic = {row["topic"]: row["payload"] for row in rows(node, "safe/uns/#", 2, archive="safe")}
     assert by_topic == {"safe/uns/Device/Password": "", "safe/uns/Device/Model": "x1"}
-    listed = [each for row in rows(node, "safe/metrics", 2, archive="safe") for each in json.loads(row["payload"])["all"]]
-    assert listed == [{"name": "Device/Model", "value": "x1"}]
+    lists = [json.loads(row["payload"])["all"] for row in rows(node, "safe/metrics", 2, archive="safe")]
+    assert sorted(lists, key=len) == [[], [{"name": "Device/Model", "value": "x1"}]]
     assert [row["payload"] for row in stored(node, "safe/gpio/pin", b"high")] == ["high"]
 
 
@@ -260,6 +260,21 @@ def test_replays_skip_what_a_rule_would_read_as_zero(node):
     sources = ("--rules", str(node.rules_folder), "--from", str(archive.folder(node, "safe")))
     result = run_sluice("rules", "try", sql, *sources, "--json")
     assert (result.stdout, json.loads(result.stderr.splitlines()[-1])["skipped"]) == ('{"level":6}\n', 2)
+
+
+@pytest.mark.parametrize(
+    ("select", "printed", "skipped"), [("payload.pin AS pin", "", 1), ("clientid", '{"clientid":"reader"}\n', 0)]
+)
+def test_try_skips_a_delivery_if_the_rule_reads_its_payload(tmp_path, select, printed, skipped):
+    rules, lines = tmp_path / "formats.yaml", tmp_path / "rows.jsonl"
+    rules.write_text(DECLARATIONS)
+    row = {"topic": "car/1", "clientid": "reader", "payload": "", "retain": False, "reason": "", "detail": ""}
+    events = ("message.publish", "message.delivered")
+    lines.write_text("".join(json.dumps(row | {"event": event}) + "\n" for event in events))
+    sql = f'SELECT {select} FROM "$events/message_delivered"'
+    result = run_sluice("rules", "try", sql, "--rules", str(rules), "--from", str(lines), check=not skipped)
+    assert (result.stdout, result.stderr.count("the rule skipped 1 ")) == (printed, skipped)
+    assert "0 of 1 messages would be refused" in result.stderr
 
 
 def test_try_counts_a_decoded_payload_that_no_longer_fits(tmp_path):

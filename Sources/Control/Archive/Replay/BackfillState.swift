@@ -123,7 +123,7 @@ final class BackfillState {
             eventArena.reset()
             guard (try? event.read(bytes, in: eventArena)) != nil else { return .skipped(reason: "a row is damaged") }
             guard event.isTaken(by: state.rule.compiled) else { return .ignored }
-            if let loss = event.loss(under: state.rule.compiled.options.resources.payloads, in: eventArena) {
+            if let loss = event.loss(for: state.rule.compiled, in: eventArena) {
                 return .skipped(reason: loss.explanation)
             }
             do throws(EvaluationError) {

@@ -202,9 +202,9 @@ struct ReplayTarget: Sendable {
     }
 
     /// Nil if the target may get the redacted row. Subscribers get what remains of a payload.
-    private func loss(of json: String, _ arena: Arena) -> RedactionLoss? {
+    private func loss(of json: String, _ arena: Arena) -> PayloadLoss? {
         let definitions = rules.definitions
-        return Array(json.utf8).withUnsafeBytes { line -> RedactionLoss? in
+        return Array(json.utf8).withUnsafeBytes { line -> PayloadLoss? in
             arena.reset()
             let event = ArchivedEvent()
             guard (try? event.read(line, in: arena)) != nil else { return .payload }

@@ -1,11 +1,13 @@
 package import Buffers
 package import RuleEngine
 
-/// Why a rule must not get the stored bytes of a redacted message: it would read values that the device has not sent.
-package enum RedactionLoss {
+/// Why a rule must not get the stored payload of a row: it would read values that the device has not sent.
+package enum PayloadLoss {
     case payload
     /// A protobuf field without presence, which reads as its type's zero.
     case field
+    /// The row is an event about a message, such as its delivery, and does not repeat the payload.
+    case notStored
 
     /// Nil if all that was removed reads as undefined.
     /// - Parameter members: the row's `redacted_members`.
@@ -30,6 +32,7 @@ package enum RedactionLoss {
         switch self {
         case .payload: "redaction has withheld a payload"
         case .field: "redaction has removed a protobuf field, which a rule would read as zero"
+        case .notStored: "the archive stores this event without the payload, which the rule reads"
         }
     }
 }
