@@ -49,7 +49,7 @@ final class PayloadStage {
         -> CheckFailure?
     {
         context.assertConfined()
-        guard !deletesRetained(message) else { return nil }
+        guard !InstalledCheck.exempts(message) else { return nil }
         hasFault = false
         let needsNames = checks.members.count > 1 && checks.sparkplug != nil && !isReplaying
         event.definitions = needsNames ? births.definitions(of: message) : .undefined
@@ -70,19 +70,9 @@ final class PayloadStage {
         return nil
     }
 
-    /// Such a message is not checked. [MQTT-3.3.1-6]
-    private func deletesRetained(_ message: MessageView) -> Bool {
-        message.traits.isRetained && message.payload.isEmpty
-    }
-
     private func fault(of message: MessageView, under check: InstalledCheck) -> PayloadFault? {
-        evaluation.arena.reset()
-        switch check.definition {
-        case .declaration(let declaration): return evaluation.fault(of: message.payload, under: declaration)
-        case .validation(let validation):
-            event.message = message
-            return validation.fault(of: event, in: evaluation)
-        }
+        event.message = message
+        return check.fault(of: event, in: evaluation)
     }
 
     // MARK: Sparkplug
@@ -108,7 +98,7 @@ final class PayloadStage {
 
     /// The same for a source's message, which the declaration has not checked yet. A fault refuses nothing.
     func checkAndResolveAliases(of message: MessageView, on route: Route, source: Bytes) -> BirthTracker.Outcome {
-        if let declared = route.checks?.sparkplug, !deletesRetained(message) {
+        if let declared = route.checks?.sparkplug, !InstalledCheck.exempts(message) {
             declared.counters.checked.add(1)
             if let fault = fault(of: message, under: declared.check) {
                 let failure = CheckFailure(check: declared.check, fault: fault, action: .pass)

@@ -194,7 +194,11 @@ final class PublishPipeline {
         congestion.queuing = earlier.contains(.queued) ? .always : .paced
         let queued = deferred.count
         deferred.drain { position, message, republish in
-            if let rejection = republish?.rejection { return topics.report(rejection, of: message) }
+            if let rejection = republish?.rejection {
+                guard rejection.concernsPayload else { return topics.report(rejection, of: message) }
+                // Its topic's checks count and report it.
+                return total.add(derived: publishOne(message, as: .new))
+            }
             let outcome = publishOne(message, as: .new)
             if outcome.storage.contains(.queued) { congestion.queuing = .always }
             if let republish {

@@ -167,10 +167,17 @@ final class SpecialTopics: TopicCheck {
     }
 
     func reserve(for message: Message) throws(MessageRejection) -> Bool {
-        guard applies(to: message.view.topic) else { return false }
+        var view = message.view
+        defer { withExtendedLifetime(message) {} }
+        guard applies(to: view.topic) else {
+            try rules.republishCheck.check(view)
+            return false
+        }
         var isDelayed = false
         try resolve(message.view.topic, publisher: message.view.publisher) { resolution throws(MessageRejection) in
-            guard case .topic(_, let dueAt) = resolution else { throw .invalidTopic }
+            guard case .topic(let topic, let dueAt) = resolution else { throw .invalidTopic }
+            view.topic = topic
+            try rules.republishCheck.check(view)
             isDelayed = dueAt != nil
         }
         guard !isDelayed || delayed.reserve(for: message) else { throw .delayedStoreFull }
@@ -179,7 +186,7 @@ final class SpecialTopics: TopicCheck {
 
     func endReservation(of message: Message) { delayed.endReservation(of: message) }
 
-    /// Counts a message that ``reserve(for:)`` has rejected, and raises its event.
+    /// Counts a message that ``reserve(for:)`` has rejected for its topic, and raises its event.
     @inline(never)
     func report(_ rejection: MessageRejection, of message: Message) {
         var view = message.view

@@ -61,6 +61,18 @@ final class InstalledCheck: Sendable {
 
     /// For sentences: `the declaration orders`.
     var title: String { "the \(kind) \(name)" }
+
+    /// Whether no check applies to the message, because it deletes a retained one. [MQTT-3.3.1-6]
+    static func exempts(_ message: MessageView) -> Bool { message.traits.isRetained && message.payload.isEmpty }
+
+    /// Resets the context's arena.
+    func fault(of event: MessageEvent, in context: EvaluationContext) -> PayloadFault? {
+        context.arena.reset()
+        switch definition {
+        case .declaration(let declaration): return context.fault(of: event.message.payload, under: declaration)
+        case .validation(let validation): return validation.fault(of: event, in: context)
+        }
+    }
 }
 
 /// The checks of one topic on one shard, which its route caches. Confined to its shard.

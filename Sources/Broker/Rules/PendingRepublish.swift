@@ -16,8 +16,9 @@ struct PendingRepublish {
             return counters.republished[action].success.add(1)
         }
         counters.republished[action].failed.add(1)
-        let reason = rejection?.fullExplanation ?? "cannot store the message: \(storage.refusalReason)"
-        counters.note(
-            .republish(reason), in: .republish, of: RowEvent(timestamp: wall))
+        let error =
+            rejection?.error
+            ?? .republish("cannot store the message: \(storage.refusalReason)")
+        counters.note(error, in: .republish, of: RowEvent(timestamp: wall))
     }
 }

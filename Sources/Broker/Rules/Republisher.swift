@@ -100,7 +100,7 @@ final class Republisher {
         throw .republish("the payload has \(bytes) bytes, over the limit of \(limit); raise mqtt.max_packet_size")
     }
 
-    /// A special topic is checked here, while the parent can still become a dead letter.
+    /// A special topic and a typed payload are checked here, while the parent can still become a dead letter.
     private func enqueue(
         _ child: Message, _ republish: PendingRepublish, of parent: MessageView?, _ rule: InstalledRule
     )
@@ -114,7 +114,7 @@ final class Republisher {
             } catch {
                 republish.rejection = error
                 deferred.append(child, from: republish, isChained: isChained)
-                throw .republish(error.explanation)
+                throw error.error
             }
         }
         let id = child.header.id

@@ -20,6 +20,7 @@ final class RuleStage {
     /// The messages that republish actions have made.
     let deferred = DeferredMessages()
     let republisher: Republisher
+    let republishCheck: RepublishCheck
 
     /// Rises with each tick, after which a sink's congestion may have changed.
     var tick = 0
@@ -40,6 +41,7 @@ final class RuleStage {
         let failures = RuleFailures(writer: writer, pending: pending, shard: shard)
         republisher = Republisher(
             writer: writer, deferred: deferred, repeats: repeats, presence: presence, shard: shard)
+        republishCheck = RepublishCheck(beside: context)
         let actions = ActionRunner(
             writer: writer, republisher: republisher, failures: failures, repeats: repeats, echoes: echoes)
         evaluator = RuleEvaluator(
@@ -57,6 +59,7 @@ final class RuleStage {
         hasRules = !snapshot.rules.isEmpty
         sets.install(snapshot)
         pending.install(snapshot)
+        republishCheck.install(snapshot.checks)
         events.install(snapshot, from: sets)
         watchesAccess = authorizes || events.wantsAuthorization
         presence.isTracked = snapshot.rules.contains { $0.gate?.settings.onChange != nil }

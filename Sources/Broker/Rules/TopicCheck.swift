@@ -1,3 +1,5 @@
+import RuleEngine
+
 /// Why a message cannot be published.
 enum MessageRejection: Error, Equatable {
     case invalidTopic, delayedStoreFull
@@ -16,11 +18,21 @@ enum MessageRejection: Error, Equatable {
     var fullExplanation: String {
         if case .invalidPayload(_, let fault) = self { "\(explanation): \(fault)" } else { explanation }
     }
+
+    var concernsPayload: Bool { if case .invalidPayload = self { true } else { false } }
+
+    /// As the failure of a republish action.
+    var error: EvaluationError {
+        concernsPayload
+            ? .rejected(name: "validation_failed", reason: fullExplanation)
+            : .republish(explanation)
+    }
 }
 
 /// What a republish action asks of the publish pipeline before it defers a message.
 protocol TopicCheck: AnyObject {
-    /// Ensures that the message will not be rejected for its topic. It raises no event, so it may be called during an evaluation.
+    /// Ensures that the message will not be rejected for its topic or its payload. It raises no event, so it may be called
+    /// during an evaluation.
     /// - Returns: whether it has reserved room for a delayed message, until that is published.
     func reserve(for message: Message) throws(MessageRejection) -> Bool
 }

@@ -115,6 +115,10 @@ def counts(node, title: str) -> tuple[int, int, int]:
     return found["checked"], found["invalid"], found["rejected"]
 
 
+def letters(node, sink: str) -> list[dict]:
+    return [letter for letter in node.ask("dlq show", 1000) if letter["sink"] == sink]
+
+
 def failure(watcher: Client) -> dict:
     return json.loads(watcher.message().payload)
 
@@ -275,6 +279,8 @@ def test_a_rejected_republish_is_the_failure_of_its_action(broker, connect, rule
     counters = broker.rule(rule)
     assert (counters["actions.success"], counters["actions.failed"]) == (1, 1)
     assert "the declaration strict: item.count" in broker.ask("rules show", rule)["last_error"]["message"]
+    (letter,) = wait_for(lambda: letters(broker, f"rule:{rule}"))
+    assert letter["cause"] == "validation_failed" and "strict: item.count" in json.dumps(letter)
 
 
 def test_a_message_is_published_although_its_republish_is_rejected(broker, connect):
@@ -294,7 +300,7 @@ def test_a_rejected_reply_fails_and_a_rejected_dead_letter_is_stored(broker, con
     sender.publish("ask", b"{}", qos=1, properties={RESPONSE_TOPIC: "strict/reply"})
     sender.publish("refuse", b"{}", qos=1)
     wait_for(lambda: broker.sink("http:replies~1")["reply.failed"] == 1)
-    wait_for(lambda: [letter["cause"] for letter in broker.ask("dlq show")] == ["HTTP 400"])
+    wait_for(lambda: [letter["cause"] for letter in letters(broker, "http:letters~1")] == ["HTTP 400"])
     nothing_came(sender)
 
 
@@ -407,7 +413,7 @@ def test_a_dead_letter_stays_while_its_own_republish_is_rejected(sluice, client)
 
     result = replay("strict")
     [(reason, count)] = result["reasons"].items()
-    assert (result["replayed"], count) == (1, 1) and "the declaration strict" in reason and "item" not in reason
+    assert (result["replayed"], count) == (1, 1) and "validation_failed" in reason and "item" not in reason
     assert b"many" not in sender.message().payload
 
     assert replay("relayed")["replayed"] == 1
