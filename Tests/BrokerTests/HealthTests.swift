@@ -107,6 +107,19 @@ struct HealthTests {
         var drops = Node()
         drops.at(1, failures: 1)
         facts.overflows = drops.tracker.outcomes
+        facts.isHalfFull = true
         #expect(Health.ofAction("http:a", ClusterFacts(["n1": facts])).reason == "buffer_full")
+    }
+
+    @Test func `a busy buffer that has drained is not full, and its loss has its own cause`() {
+        var drops = Node()
+        drops.at(1, failures: 2)
+        var facts = ActionFacts()
+        facts.overflows = drops.tracker.outcomes
+        facts.queued = 3
+        facts.lastError = "HTTP 503"
+        let health = Health.ofAction("http:a", ClusterFacts(["n1": facts]))
+        #expect(health.reason == "rows_lost")
+        #expect(health.message == "2 recent rows were not delivered: the buffer was full.")
     }
 }

@@ -24,7 +24,11 @@ package struct SinkStatus: Sendable {
     /// Holds no secret and no payload.
     package internal(set) var lastError: String?
     package internal(set) var lastErrorAge: Duration?
+    /// Why a row has last failed or expired, whatever errors have followed.
+    package internal(set) var lossCause: String?
     package internal(set) var isCongested = false
+    /// Its rows take at least half of `buffer.max_bytes`.
+    package internal(set) var isHalfFull = false
     package internal(set) var problems: [QueueHealth.Problem] = []
     /// Its action was removed, or the node is stopping.
     package internal(set) var isDraining = false

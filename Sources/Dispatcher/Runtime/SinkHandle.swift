@@ -189,7 +189,9 @@ package final class SinkHandle: Sendable {
         let error = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }
         (status.lastError, status.lastErrorAge) = (error?.text, error.map { .nanoseconds(max(0, now - $0.at)) })
         status.concurrencyLimit = report.concurrencyLimit
+        status.lossCause = [report.lastLoss, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
         status.isCongested = inbox.isCongested
+        status.isHalfFull = roomForReplay <= 0
         status.isDraining = orders.mode != .running || orders.stopAt != nil
         status.isPaused = queue.isPaused
         status.replies = replies
@@ -197,7 +199,13 @@ package final class SinkHandle: Sendable {
         addStoredRows(
             to: &status, hasAll: report.isCaughtUp && hasAllRows, hasLocalRows: hasLocalRows,
             lease: orders.feed?.lease)
+        if status.state == .connected, awaitsSharedLog { status.state = .connecting }
         return status
+    }
+
+    /// Whether it has or may have rows that no node sends at present, so that its last success says nothing.
+    private var awaitsSharedLog: Bool {
+        mayReplicate && queue.refusesRows && (requiresReplication || queue.view.sharedRows != 0)
     }
 
     /// Adds the rows that the worker does not have at present, and what the other senders say.

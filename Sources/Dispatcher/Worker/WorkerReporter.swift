@@ -69,6 +69,9 @@ struct WorkerReporter {
         guard ended.losses.total > 0 else { return }
         losses.add(ended.losses, reason: ended.reason, now: now)
         if ended.losses.failed > 0 { nextReview = min(nextReview, now + Self.reviewInterval) }
+        if ended.losses.failed + ended.losses.expired > 0 {
+            report.lastLoss = (ended.reason ?? "older than max_age", now)
+        }
         if let error = ended.error { report.lastError = (error, now) }
     }
 

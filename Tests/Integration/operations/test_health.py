@@ -65,6 +65,11 @@ def test_rules_and_actions_fail_and_recover(sluice, client, faulty_receiver):
     receiver.fault = lambda *_: None
     device.publish("body", b'{"n": 1}', 1)
     assert "3 dead letters are waiting" in becomes(api, "sinks/body", "degraded", "rows_lost")["message"]
+    answers = [503]
+    receiver.fault = lambda *_: answers.pop() if answers else None
+    device.publish("body", b'{"n": 1}', 1)
+    wait_for(lambda: node.sink("http:body~1")["success"] == 2)
+    assert "not delivered: HTTP status 400" in becomes(api, "sinks/body", "degraded", "rows_lost")["message"]
     node.ctl("sinks", "pause", "body")
     becomes(api, "rules/body", "paused", "action_paused")
 

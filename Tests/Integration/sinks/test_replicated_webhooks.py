@@ -254,6 +254,9 @@ def test_without_quorum_each_policy_keeps_its_promise(cluster, client, faulty_re
         publish(client(node, "local"), [nodes.index(node)], "never/a")
         wait_for(lambda node=node: node.sink("http:never~1")["success"] == 1, 10, "a request from each node")
     survivor = nodes[0]
+    publish(client(survivor, "always"), [0], "always/a")
+    wait_for(lambda: survivor.ask("sinks show", "http:always~1")["status"] == "connected")
+    wait_for(lambda: survivor.ask("sinks show", "http:always~1")["cluster_queued"] == 0)
 
     for node in nodes[1:]:
         node.kill()
@@ -264,15 +267,17 @@ def test_without_quorum_each_policy_keeps_its_promise(cluster, client, faulty_re
     subscriber.subscribe("always/#", "marker")
     assert client(survivor, "always", version=5).publish("always/a", b'{"n":0}', 1) == 0x97
     subscriber.nothing_came("marker")
+    statuses = [survivor.ask("sinks show", f"http:{name}~1")["status"] for name in ("always", "never")]
+    assert statuses == ["connecting", "connected"]
     publish(client(survivor, "never"), range(5), "never/a")
     publish(client(survivor, "auto"), range(5), "auto/a")
-    expected = {"local": [0, 1, 2], "auto": list(range(5)), "never": list(range(5))}
+    expected = {"local": [0, 1, 2], "auto": list(range(5)), "never": list(range(5)), "always": [0]}
     wait_for_rows(receiver, expected)
 
     nodes[1].start()
     wait_for(lambda: "rows_not_replicated" not in alarms(survivor), 30)
     publish(client(survivor, "always"), [1], "always/a")
-    wait_for_rows(receiver, {**expected, "always": [1]})
+    wait_for_rows(receiver, {**expected, "always": [0, 1]})
 
 
 def test_a_lone_nodes_backlog_moves_to_the_cores_that_join_it(cluster, client, outage):

@@ -104,6 +104,8 @@ extension ActionFacts {
         overflows = history[.overflows(sink: sink.id)]
         // The last error may quote a row.
         lastError = caller.seesPayloads ? sink.lastError : sink.deliveries?.lastRefusal?.verdict.reason
+        lossCause = caller.seesPayloads ? sink.lossCause : nil
+        isHalfFull = sink.isHalfFull
         queued = SinkBacklog([sink]).rows
         isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0
         if sink.oldestAge ?? .zero > Self.maxLag { laggingBy = sink.limiter?.rawValue }

@@ -16,7 +16,11 @@ package struct ActionFacts: ControlMessage {
     /// Rows that a full buffer has dropped, as failures.
     package var overflows = Outcomes()
     package var lastError: String?
+    /// Why a row has last failed or expired. Nil for a viewer, since it may quote a row.
+    package var lossCause: String?
     package var queued = 0
+    /// A buffer that has dropped rows counts as full until it is half empty.
+    package var isHalfFull = false
     package var isRetrying = false
     /// What has kept the oldest row queued for longer than ``maxLag``.
     package var laggingBy: String?
@@ -45,10 +49,9 @@ private struct ActionVerdict {
     private var queued: Int { cluster.all.reduce(0) { $0 + $1.queued } }
     private var backlog: String { queued == 0 ? "" : queued == 1 ? " 1 row is queued." : " \(queued) rows are queued." }
 
-    /// The error of the node that has failed last.
-    private var cause: String {
-        let latest = cluster.all.max { $0.rows.failureBefore ?? 0 < $1.rows.failureBefore ?? 0 }
-        return (latest?.lastError.map { ": \($0)" } ?? "") + "."
+    /// That of the last failed row on any node.
+    private var cause: String? {
+        cluster.all.max { $0.rows.failureBefore ?? 0 < $1.rows.failureBefore ?? 0 }?.lossCause
     }
 
     var verdict: Health {
@@ -106,7 +109,7 @@ private struct ActionVerdict {
     }
 
     private func fullBuffer(_ node: ActionFacts) -> Health? {
-        let isDropping = node.overflows.recentFailures > 0 && node.queued > 0
+        let isDropping = node.overflows.recentFailures > 0 && node.isHalfFull
         guard isDropping || node.problems["publishers_held"] != nil else { return nil }
         return Health(
             .bufferFull,
@@ -117,17 +120,22 @@ private struct ActionVerdict {
 
     private func problem(_ trend: Trend) -> Health? {
         var lost = cluster.all.reduce(0) { $0 + $1.overflows.recentFailures }
+        var causes = lost > 0 ? ["the buffer was full"] : []
         switch trend {
         case .failing:
             return Health(
-                .deliveriesFailing, "The latest rows have all failed" + cause,
+                .deliveriesFailing, "The latest rows have all failed" + (cause.map { ": \($0)." } ?? "."),
                 next: "Fix the receiver or the action's settings: \(show)")
-        case .mixed(let failures): lost += failures
+        case .mixed(let failures):
+            lost += failures
+            if let cause { causes.append(cause) }
         case .untried, .succeeding, .unconfirmed: break
         }
         guard lost > 0 else { return nil }
         return Health(
-            .rowsLost, "\(lost) recent \(lost == 1 ? "row was" : "rows were") not delivered" + cause,
+            .rowsLost,
+            "\(lost) recent \(lost == 1 ? "row was" : "rows were") not delivered"
+                + (causes.isEmpty ? "." : ": \(causes.joined(separator: "; "))."),
             next: "Check the failed and dropped rows: \(show)")
     }
 
