@@ -22,6 +22,8 @@ struct ReceiverMonitor {
     private static let slowFailure: Int64 = 10 * .second
     /// For so long, refusals without a success may be those of one device's rows.
     private static let minDoubt: Int64 = 2 * .second
+    private static let undecidedNote =
+        "; the server answers, and until it stores another row, either it or these rows may be at fault"
 
     private(set) var connection = QueueHealth.Connection.connecting
     /// Stuck rows and failing destinations.
@@ -79,7 +81,8 @@ struct ReceiverMonitor {
             set(.disconnected(reason: reason), logger)
         case .paused(let reason, _, .undecided):
             failures.add(now)
-            if failures.lasts(Self.minDoubt) || report.isBreakerOpen || isSlow { pause(reason, logger) }
+            guard failures.lasts(Self.minDoubt) || report.isBreakerOpen || isSlow else { return }
+            pause(reason + Self.undecidedNote, logger)
         case .paused(let reason, _, .declined):
             failures.add(now)
             if failures.lasts(Self.minDoubt), !othersWork { pause(reason, logger) }
