@@ -99,6 +99,12 @@ struct HealthTests {
                 + "This affects n1. n2 did not report. 1 dead letter is waiting. Its actions have 2 dead letters.")
     }
 
+    @Test func `a session log without a leader is recovered only if a core node is down`() {
+        let advice = ClusterSummary.adviceOnSessionLog(downCores: ["n1"])
+        #expect(advice.contains("start n1;") && advice.contains("cluster recover"))
+        #expect(!ClusterSummary.adviceOnSessionLog(downCores: []).contains("recover"))
+    }
+
     @Test func `a paused action fails once it drops rows`() {
         var facts = ActionFacts()
         facts.isPaused = true

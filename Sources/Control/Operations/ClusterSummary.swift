@@ -164,8 +164,17 @@ extension ClusterSummary {
     private static func adviceOnSessionLog(_ status: ClusterStatus) -> String? {
         let services = status.nodes.compactMap { $0.measurement?.fitness.facts.service }
         guard !services.isEmpty, services.allSatisfy({ $0 == .refusing }) else { return nil }
-        return "The session log is unavailable, so persistent sessions and their messages are refused.\n"
-            + "Next: start the cores that are down, and read the logs of the others"
+        let down = status.nodes.filter { $0.member.role == .core && !$0.isAlive }
+        return adviceOnSessionLog(downCores: down.map(\.member.name))
+    }
+
+    /// The session log has voters of its own, so it can lose its majority while the cluster's state keeps one.
+    package static func adviceOnSessionLog(downCores: [String]) -> String {
+        let problem = "The session log is unavailable, so persistent sessions and their messages are refused.\nNext: "
+        guard !downCores.isEmpty else { return problem + "check the disks of the core nodes, and read their logs" }
+        return problem
+            + "start \(downCores.joined(separator: ", ")); if that is impossible, stop the other core nodes, "
+            + "and run sluice ctl cluster recover --inspect on each to find the one to recover"
     }
 
     private static func adviceOnVersions(_ status: ClusterStatus) -> String? {
