@@ -129,21 +129,25 @@ import Testing
             }, "it votes again")
     }
 
-    @Test func `A full disk keeps a follower back, and no longer than it is full`() async throws {
-        let cluster = TestCluster()
-        guard let disk = SmallDisk(cluster.directory(2)) else { return }
+    @Test func `A full disk keeps a follower back, and no longer than it is full`() throws {
+        let group = try ScriptedGroup(voters: 2)
+        guard let disk = SmallDisk(group.directory(3)) else { return }
         defer {
-            cluster.end()
+            group.members[3]?.node.stop()
             disk.unmount()
         }
-        try await cluster.grow(to: 3)
-        if cluster[2]?.node.status.state == .leader { try await cluster.change(.transfer(to: nil)).get() }
+        try group.start(3)
+        try group.change(.add(id: 3, name: "node3"), on: 1)
+        try group.change(.assign(id: 3, role: .voter), on: 1)
+        func applied(_ id: UInt64) -> HashMachine.State? { group.members[id]?.machine.state }
         disk.fill()
-        let command = [UInt8](repeating: 7, count: 32_768)
-        for _ in 0..<60 { _ = try await cluster.propose(command).get() }
-        #expect(try #require(cluster[2]).machine.state.count < 60, "it has no room for all of them")
+        for count in UInt64(1)...60 {
+            group.members[1]?.node.propose([UInt8](repeating: 7, count: 32_768)) { _ in }
+            try group.run { applied(1)?.count == count }
+        }
+        #expect(try #require(applied(3)).count < 60, "it has no room for all of them")
         disk.clear()
-        #expect(await eventually { cluster[2]?.machine.state.count == 60 && cluster.agree })
+        try group.run { applied(2) == applied(1) && applied(3) == applied(1) }
     }
 
     @Test func `A leader whose disk is full loses nothing that it acknowledged, though it is started again`()

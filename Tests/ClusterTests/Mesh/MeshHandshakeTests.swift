@@ -185,14 +185,13 @@ import Testing
     @Test func `A silent client is closed after the handshake's time`() async throws {
         let n1 = try fixture.node("n1@h") { $0.handshakeMilliseconds = 200 }
         let port = try #require(n1.mesh.boundPort)
+        // A write would race with the timeout, so ``MeshHandshakeTimeoutTests`` has the client that begins to speak.
         let watches = [
             try await attacker.connect(port, tls: false, sending: []),
             try await attacker.connect(port, tls: true, sending: []),
-            try await attacker.connect(
-                port, tls: true, sending: [0, 38] + Array("SLM1".utf8) + [1, 1] + [UInt8](repeating: 0, count: 32)),
         ]
         try await eventually("all are closed") { watches.allSatisfy(\.isClosed) }
-        #expect(n1.mesh.counters.refused.timedOut == 3)
+        #expect(n1.mesh.counters.refused.timedOut == 2)
     }
 
     @Test func `A flood of open handshakes keeps no node out`() async throws {
