@@ -3,6 +3,8 @@
 import json
 import re
 
+import yaml
+
 from support.archive import archives, command
 from support.broker import ROOT, run_sluice
 from support.replays import UNKNOWN_COVERAGE, message, write_history
@@ -11,16 +13,24 @@ from support.state import reading, wait_for_rows, wait_for_state
 PAGE = (ROOT / "docs/guide/stateful-rules.md").read_text()
 FILES = {f"{index}.yaml": text for index, text in enumerate(re.findall(r"```yaml\n(.*?)```", PAGE, re.S))}
 FILES["devices.csv"] = re.search(r"```csv\n(.*?)```", PAGE, re.S)[1]
+TESTS = yaml.safe_load((ROOT / "Tests/Integration/guides/state_guide_tests.yaml").read_text())
 
 
 def shown(command: str) -> list[str]:
     return re.search(rf"\$ sluice {command}.*\n((?:.*\n)*?)```", PAGE)[1].splitlines()
 
 
+def with_tests(text: str) -> str:
+    """Adds the inline tests that the page leaves out."""
+    for rule, tests in TESTS.items():
+        text = text.replace(f"\n  {rule}:\n", f"\n  {rule}:\n    tests: {json.dumps(tests)}\n")
+    return text
+
+
 def test_the_recipes_pass_their_tests_and_run_over_an_archive(tmp_path):
     (tmp_path / "rules").mkdir()
     for name, text in FILES.items():
-        (tmp_path / "rules" / name).write_text(text)
+        (tmp_path / "rules" / name).write_text(with_tests(text))
     assert "10 passed, 0 failed" in run_sluice("rules", "test", "rules/", cwd=tmp_path).stdout
     assert "warning" not in run_sluice("rules", "check", "rules/", cwd=tmp_path).stdout
 
