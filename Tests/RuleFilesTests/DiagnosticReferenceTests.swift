@@ -74,9 +74,9 @@ import Testing
 
             <!-- Made by the tests from the codes in the source: UPDATE_CASES=1 swift test --filter "Reference of diagnostics" -->
 
-            What `sluice rules check`, the loader and the editors say of rules. A finding has a code that stays the same over
-            versions, a place, and mostly a hint. Errors keep a rule set from going live; warnings do not. All findings of a
-            statement come at once. In a rule file the place is the file's line and column, inside of SQL as well.
+            This page lists the errors and warnings that `sluice rules check`, the broker and the dashboard report
+            for rules and configuration files. Each has a code that stays the same in all versions, a line and column,
+            and usually a hint. An error prevents the rules from being applied; a warning does not.
 
             ## Statements
 
