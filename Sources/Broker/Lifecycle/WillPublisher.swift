@@ -83,7 +83,9 @@ final class WillPublisher {
             guard isPersistent else { return authorizeAndPublish(will, of: session) { _ in } }
             publishStored(will, of: session, connectedAt: connectedAt, persistence)
         }
-        if will.message.traits.isRetained { persistence.ifStillHeld(session, run: publish) } else { publish() }
+        // Other wills do not wait for an election, since nothing keeps them from following their clients' next messages.
+        guard will.message.traits.isRetained || context.hasJustResumed else { return publish() }
+        persistence.ifStillHeld(session, run: publish)
     }
 
     /// A will that the storage has no room for is published again when it has, unless the client has come back.
