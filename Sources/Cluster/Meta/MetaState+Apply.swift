@@ -141,7 +141,8 @@ extension MetaState {
 
     private mutating func recordRecovery(_ end: SessionLogEnd) -> (MetaAnswer, MetaChange) {
         guard recoveries.last?.epoch != epoch else { return (unchanged, []) }
-        recoveries.append(RecoveryPoint(epoch: epoch, sessions: end, changeCount: changeCount))
+        recoveries.append(
+            RecoveryPoint(epoch: epoch, sessions: end, changeCount: changeCount, contentHash: contentHash))
         recoveries = recoveries.suffix(MetaLimits.recoveries)
         return (done, [])
     }

@@ -34,6 +34,8 @@ package struct RecoveryPoint: Hashable, Sendable {
     package var sessions: SessionLogEnd
     /// See ``MetaState/changeCount``.
     package var changeCount: UInt64
+    /// See ``MetaState/contentHash``.
+    package var contentHash: UInt64
 
     /// How far the history of a core is known to be that of a recovered cluster.
     /// - Parameters:
@@ -42,22 +44,36 @@ package struct RecoveryPoint: Hashable, Sendable {
     ///   - own: the recoveries in the core's history, the oldest first, like the next.
     /// - Returns: nil if the cluster has recorded no recovery that the core has missed.
     static func sharedHistory(epoch: UInt64, term: UInt64, own: [RecoveryPoint], cluster: [RecoveryPoint])
-        -> (sequence: UInt64, changeCount: UInt64)?
+        -> (sequence: UInt64, changeCount: UInt64, missed: RecoveryPoint)?
     {
         let common = cluster.last { $0.epoch == epoch || own.contains($0) }?.epoch ?? 0
         guard let missed = cluster.first(where: { $0.epoch > common }) else { return nil }
         // Both sides were recovered, each without the other.
         if let fork = own.first(where: { $0.epoch > common }) {
-            return (min(fork.sessions.committed, missed.sessions.committed), min(fork.changeCount, missed.changeCount))
+            return (
+                min(fork.sessions.committed, missed.sessions.committed), min(fork.changeCount, missed.changeCount),
+                missed
+            )
         }
         // The leader of the recovered core's last term had every entry that was committed until then. [Raft §5.4]
-        return (term <= missed.sessions.term ? missed.sessions.sequence : missed.sessions.committed, missed.changeCount)
+        let sequence = term <= missed.sessions.term ? missed.sessions.sequence : missed.sessions.committed
+        return (sequence, missed.changeCount, missed)
     }
 }
 
 extension MetaState {
     /// Rises with each change of the rules, settings and tables.
     var changeCount: UInt64 { tables.values.reduce(rules.number &+ configurationVersion) { $0 &+ $1.version } }
+
+    /// Of the rules, settings and tables. It tells two states apart that have had equally many changes.
+    var contentHash: UInt64 {
+        var sum = rules.hash
+        for (key, value) in configuration { sum &+= metaHash(value.utf8, metaHash(key.utf8)) }
+        for (name, table) in tables {
+            for (key, value) in table.entries { sum &+= metaHash(value, metaHash(key, UInt64(name.rawValue))) }
+        }
+        return sum
+    }
 }
 
 extension MetaWriter {
@@ -70,6 +86,7 @@ extension MetaWriter {
             writer.number(point.epoch)
             writer.sessionLogEnd(point.sessions)
             writer.number(point.changeCount)
+            writer.number(point.contentHash)
         }
     }
 }
@@ -82,7 +99,8 @@ extension MetaReader {
     mutating func recoveries() throws(MetaFormatError) -> [RecoveryPoint] {
         try list(limit: MetaLimits.recoveries) { reader throws(MetaFormatError) in
             RecoveryPoint(
-                epoch: try reader.number(), sessions: try reader.sessionLogEnd(), changeCount: try reader.number())
+                epoch: try reader.number(), sessions: try reader.sessionLogEnd(), changeCount: try reader.number(),
+                contentHash: try reader.number())
         }
     }
 }

@@ -40,7 +40,13 @@ struct Membership {
                 }
                 target.joinsAsTarget += 1
                 defer { target.joinsAsTarget -= 1 }
-                try console.run(ClusterOperations.join, .init(node: target.name), on: node)
+                do throws(ControlError) {
+                    try console.run(ClusterOperations.join, .init(node: target.name), on: node)
+                } catch {
+                    // The operator has compared the cores' logs before the recovery.
+                    guard error.message.contains("no record of the recovery") else { throw error }
+                    try console.run(ClusterOperations.join, .init(node: target.name, discard: true), on: node)
+                }
             }
             guard isInCluster(node) else {
                 hasJoined = !byCommand

@@ -83,19 +83,23 @@ final class JoinGuard: Sendable {
     private func checkRecovery(_ recoveries: [RecoveryPoint], discards: Bool) throws(MetaFailure) {
         guard !discards, context.options.role == .core else { return }
         let (state, own) = (context.store.state, sharedSessions)
-        // A cluster below ``ClusterFeatures/intents`` has recorded nothing.
-        guard
-            let shared = RecoveryPoint.sharedHistory(
-                epoch: phase.identity.epoch, term: own.term, own: state.recoveries, cluster: recoveries)
-        else {
-            return
-        }
+        // A cluster below ``ClusterFeatures/intents`` has recorded nothing, so no data is known to be shared.
+        let shared = RecoveryPoint.sharedHistory(
+            epoch: phase.identity.epoch, term: own.term, own: state.recoveries, cluster: recoveries)
+        // The recovered core's last change may be one that the others have replaced.
+        let differs =
+            shared.map { $0.missed.changeCount == state.changeCount && $0.missed.contentHash != state.contentHash }
+            ?? false
         var held: [String] = []
-        if own.lastDataSequence > shared.sequence { held.append("acknowledged messages or subscriptions") }
-        if state.changeCount > shared.changeCount { held.append("changes of rules, users or settings") }
+        if own.lastDataSequence > shared?.sequence ?? 0 { held.append("acknowledged messages or subscriptions") }
+        if differs || state.changeCount > shared?.changeCount ?? 0 {
+            held.append("changes of rules, users or settings")
+        }
         guard !held.isEmpty else { return }
+        let cause = shared == nil ? "; it has no record of the recovery to compare them with" : ""
         throw .conflict(
-            reason: "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster may lack",
+            reason:
+                "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster may lack\(cause)",
             next: "to drop them, run sluice ctl cluster join … --discard. To keep them and drop what the other cluster "
                 + "has instead, stop this node, run sluice ctl cluster recover --keep \(context.name) --live, and join the others to it"
         )
