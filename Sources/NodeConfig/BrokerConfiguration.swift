@@ -98,7 +98,7 @@ package struct BrokerConfiguration: Sendable {
                 id: listener.id, asksAuthenticators: listener.authentication != .off,
                 mayBeOpen: listener.bind.isLoopback || listener.allowsAnonymous ?? access.allowsAnonymous,
                 usesTLS: listener.tls != nil, authenticators: listener.authenticators,
-                listsAuthenticators: list?.items?.isEmpty == false)
+                listsAuthenticators: list?.items?.isEmpty == false, mountpoint: listener.mountpoint)
         }
         access.names.usesUsernameAsClientID = mqtt.useUsernameAsClientID
         access.names.usesCertificateAsClientID = mqtt.certificateAsClientID != .disabled

@@ -161,11 +161,11 @@ package final class AccessControl: Sendable {
 
     package var identityCheck: IdentityCheck { IdentityCheck(settings.names, logins: logins) }
 
-    /// Of the enabled sources; those of the built-in rules, which may be many, come last.
+    /// Of the mountpoints and the enabled sources; those of the built-in rules, which may be many, come last.
     package func identityWarnings() -> [IdentityWarning] {
         let check = identityCheck
-        return active.sources.flatMap { check.warnings($0.settings, rules: $0.rules) }
-            + (asksRules ? check.warnings(rules) : [])
+        let ofSources = active.sources.flatMap { check.warnings($0.settings, rules: $0.rules) }
+        return check.mountpointWarnings + ofSources + (asksRules ? check.warnings(rules) : [])
     }
 
     /// Logs how many lines were left out lately. To be called now and then.

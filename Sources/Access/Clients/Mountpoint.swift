@@ -17,6 +17,8 @@ package struct Mountpoint: Sendable {
         return Mountpoint(template: template)
     }
 
+    var placeholders: [Template.Placeholder] { template.placeholders }
+
     package var isEmpty: Bool { template.constant == [] }
 
     /// As in EMQX, a placeholder that the client has no value for stays as it is written.

@@ -2,10 +2,19 @@ package import JSONTree
 
 /// Finds the rules that grant access by a client id or a user name while a client can connect under another's.
 package struct IdentityCheck: Sendable {
+    /// A mountpoint depends only on the logins of its own listener.
+    let mountpointWarnings: [IdentityWarning]
     private let unbound: [UnboundName]
 
     init(_ names: ClientNames, logins: [ListenerLogin]) {
         unbound = IdentityWarning.Name.allCases.compactMap { UnboundName($0, names, logins: logins) }
+        mountpointWarnings = logins.compactMap { login -> IdentityWarning? in
+            guard let used = login.listener.mountpoint?.placeholders else { return nil }
+            let unbound = IdentityWarning.Name.allCases.compactMap { UnboundName($0, names, logins: [login]) }
+            return unbound.first { !$0.placeholders.isDisjoint(with: used) }.map {
+                IdentityWarning($0, source: "mountpoint", place: "the mountpoint of \(login.listener.id)")
+            }
+        }
     }
 
     /// - Parameter rules: those of a file source.

@@ -8,7 +8,7 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
         var placeholder: Template.Placeholder { self == .clientID ? .clientID : .username }
     }
 
-    /// The type of the authorization source.
+    /// The type of the authorization source, or `mountpoint`.
     package let source: String
     /// The rule or source in words: `rule 2 of acl.yaml`.
     package let place: String

@@ -10,10 +10,11 @@ package struct ListenerAccess: Sendable {
     let authenticators: [AuthenticatorSettings]
     /// Whether its own list has entries, enabled or not.
     let listsAuthenticators: Bool
+    let mountpoint: Mountpoint?
 
     package init(
         id: String, asksAuthenticators: Bool, mayBeOpen: Bool, usesTLS: Bool, authenticators: [AuthenticatorSettings],
-        listsAuthenticators: Bool
+        listsAuthenticators: Bool, mountpoint: Mountpoint?
     ) {
         self.id = id
         self.asksAuthenticators = asksAuthenticators
@@ -21,5 +22,6 @@ package struct ListenerAccess: Sendable {
         self.usesTLS = usesTLS
         self.authenticators = authenticators
         self.listsAuthenticators = listsAuthenticators
+        self.mountpoint = mountpoint
     }
 }

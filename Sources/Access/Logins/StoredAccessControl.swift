@@ -43,12 +43,14 @@ package struct StoredAccessControl {
             try? SourceSettings.read($0.definition).settings
         }
         let check = IdentityCheck(settings.names, logins: logins)
-        return sources.flatMap { source in
-            guard source.options is BuiltInSourceOptions else {
-                return check.warnings(source, rules: try? (source.options as? FileSourceOptions)?.read { readFile($0) })
+        return check.mountpointWarnings
+            + sources.flatMap { source -> [IdentityWarning] in
+                guard source.options is BuiltInSourceOptions else {
+                    return check.warnings(
+                        source, rules: try? (source.options as? FileSourceOptions)?.read { readFile($0) })
+                }
+                return builtInRules.map(check.warnings) ?? []
             }
-            return builtInRules.map(check.warnings) ?? []
-        }
     }
 
     private var builtInRules: BuiltInRules? {

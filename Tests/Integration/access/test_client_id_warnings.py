@@ -98,6 +98,17 @@ def test_every_way_to_trust_the_client_id_is_found(tmp_path):
     ]
 
 
+def test_a_mountpoint_is_judged_by_the_logins_of_its_listener(tmp_path):
+    def warnings(mountpoint, authenticator):
+        listeners = {**ONE_OPEN, "a": {**ONE_OPEN["a"], "mountpoint": mountpoint}}
+        return check(tmp_path, {"authentication": [authenticator], "listeners": {"tcp": listeners}})
+
+    (warning,) = warnings("devices/${clientid}/", BUILT_IN)
+    assert "the mountpoint of tcp:a trusts the client id, which clients choose freely on tcp:a; " in warning
+    assert warnings("devices/${username}/", BUILT_IN) == []
+    assert warnings("devices/${clientid}/", BY_CLIENT_ID) == []
+
+
 def test_the_log_the_command_line_and_the_api_warn(sluice):
     node = serve(sluice, config=inline(SAFE, OWN))
     node.wait_for_output("rule 2 of the file source trusts the client id")
