@@ -97,6 +97,7 @@ const DIAGNOSTICS = {
   SQL215: "该别名会被 * 覆盖。",
   SQL216: "该过滤器使用了其他系统的语法。",
   SQL217: "JSON Schema 未列出该字段。",
+  SQL218: "Sparkplug 指标可能为 null，而 null 大于任何数字。请先用 is_num 判断。",
   KEY001: "缺少必填项。",
   KEY002: "未知的配置项。",
   KEY003: "值无效。",

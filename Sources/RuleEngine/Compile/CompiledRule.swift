@@ -98,6 +98,10 @@ package final class CompiledRule: @unchecked Sendable {
             let state = if let split { try parts.compile(split) } else { StateProgram?.none }
             compiler.order += parts.steps
             let rule = try CompiledRule(sql, id, topics, program, compiler, options, state: state)
+            // The state of a rule takes null for a missing value.
+            if state == nil, let finding = NullMetricCheck.finding(in: statement, declarations: rule.declarations) {
+                diagnostics.append(finding)
+            }
             rule.callsCodecs = CodecFunctions.areCalled(by: statement)
             rule.rowPayloads = RowPayloads(rule)
             rule.fingerprint =

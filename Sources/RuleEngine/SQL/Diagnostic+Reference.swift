@@ -145,6 +145,10 @@ extension Diagnostic.Code {
                 "Field or value that the schema lacks",
                 "The topic's schema has nothing at this path, or the field cannot have the value that it is compared with.",
                 "Correct the path, or add the field to the schema.", example: "field-unknown")
+        case .nullMetric:
+            Reference(
+                "Limit that a null metric exceeds", "A Sparkplug metric may be null, which is greater than any number.",
+                "Test the value with `is_num` first.", example: "null-metric")
         case .unlistedField:
             Reference(
                 "Field that the JSON Schema does not list",

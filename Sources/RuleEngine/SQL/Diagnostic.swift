@@ -54,6 +54,7 @@ package struct Diagnostic: Sendable, Equatable {
         case starBehindAlias = "SQL215"
         case lookalikeFilter = "SQL216"
         case unlistedField = "SQL217"
+        case nullMetric = "SQL218"
     }
 
     package let code: Code

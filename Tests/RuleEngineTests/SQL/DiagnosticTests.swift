@@ -6,9 +6,24 @@ import Testing
         let cases = try TextCases("RuleSQL/diagnostics")
         let options = try SampleSchemas.options()
         #expect(cases.cases.count > 100)
-        for (one, actual) in try cases.run({ output($0, options) }) {
+        for (one, actual) in try cases.run({ output($0, $0.contains("spBv1.0/") ? Self.sparkplug : options) }) {
             Issue.record("\(one.name): \(one.input)\nexpected\n\(one.output)\ngot\n\(actual)")
         }
+    }
+
+    private static var sparkplug: CompileOptions {
+        let plant = PayloadDeclaration(name: "plant", topics: ["spBv1.0/#"], format: .sparkplug)
+        return CompileOptions(resources: RuleResources(payloads: PayloadCatalog(schemas: [:], declarations: [plant])))
+    }
+
+    @Test(arguments: [
+        ("100 <= m.value", true), ("is_not_null(m.value) AND m.value > 100", true), ("m.value < 100", false),
+        ("is_num(m.value) AND m.value > 100", false), ("m.value > 100 AND m.value < 200", false),
+    ])
+    func `a limit is reported if a null metric exceeds it`(condition: String, isReported: Bool) {
+        let sql = "FOREACH payload.metrics AS m INCASE \(condition) FROM 'spBv1.0/+/DDATA/#'"
+        #expect(output(sql, Self.sparkplug).contains("SQL218") == isReported)
+        #expect(!output(sql, CompileOptions()).contains("SQL218"))
     }
 
     private func output(_ sql: String, _ options: CompileOptions) -> String {
