@@ -29,6 +29,7 @@ final class Delivery {
     /// - Parameter epoch: of the route by which the publisher's shard sent the message.
     @inline(__always)
     func deliver(_ message: MessageView, _ publication: inout Publication, route: Route, epoch: UInt64) {
+        if message.traits.isRetained { retained.late.noteRouted(message.id, to: route) }
         let targets = route.targets
         for position in 0..<targets.count {
             deliver(message, &publication, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch)
@@ -212,6 +213,12 @@ final class Delivery {
     func sendRetained(for subscription: Subscription, isNew: Bool) {
         if retained.request(for: subscription, isNew: isNew) { sendQueued(of: subscription.session) }
     }
+
+    /// Sends the retained messages of other nodes that new subscriptions have missed. Call it twice a second.
+    func sendLateRetained() { for session in retained.findLate() { sendQueued(of: session) } }
+
+    /// The session log has fed a message that was published with the retain flag.
+    func noteFed(retained message: MessageID, to session: Session) { retained.late.noteFed(message, to: session) }
 
     @inline(never)
     private func drainQueue(of session: Session) {

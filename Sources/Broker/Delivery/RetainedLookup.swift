@@ -4,14 +4,18 @@ import Topics
 
 /// Finds the retained messages for new subscriptions and puts them into the session's backlog. Confined to its shard.
 final class RetainedLookup {
+    let late: LateRetained
     private let context: ShardContext
     private let store: RetainedStore
     private let access: AccessControl?
+    private let persistence: (any SessionPersistence)?
 
-    init(store: RetainedStore, access: AccessControl?, context: ShardContext) {
+    init(store: RetainedStore, access: AccessControl?, persistence: (any SessionPersistence)?, context: ShardContext) {
         self.context = context
         self.store = store
         self.access = access
+        self.persistence = persistence
+        late = LateRetained(store: store, context: context)
     }
 
     /// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11] [MQTT3-3.3.1-6] [MQTT3-3.3.1-8]
@@ -42,18 +46,31 @@ final class RetainedLookup {
         return true
     }
 
-    private func find(_ subscription: Subscription) {
-        let (session, options) = (subscription.session, subscription.options)
-        withBytes(subscription.topicFilter) { filter in
-            store.match(filter, now: context.wall) { message in
-                if options.noLocal, Self.isPublished(message, by: session) { return }
-                guard !BirthRecord.isRecord(message.view.topic), isStillAuthorized(message) else { return }
-                session.retainedBacklog.append(
-                    RetainedDelivery(
-                        message: message, qos: context.settings.grantedQoS(message.traits.qos, options.qos),
-                        identifier: options.subscriptionIdentifier))
-            }
+    /// Adds what ``LateRetained`` has found. Call it twice a second.
+    /// - Returns: the sessions that may have something to send.
+    func findLate() -> [Session] {
+        var sessions: [Session] = []
+        for (subscription, message) in late.timerTick() where Self.isCurrent(subscription) {
+            add(message, for: subscription)
+            if sessions.last !== subscription.session { sessions.append(subscription.session) }
         }
+        return sessions
+    }
+
+    private func find(_ subscription: Subscription) {
+        let (found, arrival) = withBytes(subscription.topicFilter) { store.messages(matching: $0, now: context.wall) }
+        for message in found { add(message, for: subscription) }
+        if persistence?.hasPeers == true { late.watch(subscription, after: arrival) }
+    }
+
+    private func add(_ message: Message, for subscription: Subscription) {
+        let (session, options) = (subscription.session, subscription.options)
+        if options.noLocal, Self.isPublished(message, by: session) { return }
+        guard !BirthRecord.isRecord(message.view.topic), isStillAuthorized(message) else { return }
+        session.retainedBacklog.append(
+            RetainedDelivery(
+                message: message, qos: context.settings.grantedQoS(message.traits.qos, options.qos),
+                identifier: options.subscriptionIdentifier))
     }
 
     /// Whether the publisher may still publish to the topic after a change of the access rules. [CVE-2018-12546]

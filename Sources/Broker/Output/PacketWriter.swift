@@ -368,6 +368,9 @@ final class PacketWriter {
 
     // MARK: Output that waits for other nodes
 
+    /// Whether a SUBACK may be waiting until the other nodes have its route, or its filter from the session log.
+    var isAwaitingRoutes: Bool { awaitedAddition != 0 || awaitsRouting }
+
     /// Holds the output from this tick on, until all other nodes have an addition to this node's routes.
     func hold(untilRouted addition: UInt64) {
         if awaitedAddition == 0 { queue.add(unrouted: self, addition: addition) }

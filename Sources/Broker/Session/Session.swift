@@ -48,6 +48,8 @@ final class Session: @unchecked Sendable {
     var retainedBacklog = RetainedBacklog()
     /// Subscriptions that asked for more of them while too many waited.
     var retainedRequests: Deque<Subscription> = []
+    /// The number of its latest subscription that ``LateRetained`` has watched; 0 for none.
+    var lastWatch: UInt64 = 0
     var awaitingRelease = AwaitingRelease()
     /// The shard that has queued the broadcasts of its last QoS 2 message, which clears it when they are committed.
     var pendingFlow: Guarded<Int?>?

@@ -2,6 +2,7 @@ import Access
 import Buffers
 import Listeners
 import RuleEngine
+import Synchronization
 
 /// One event loop's share of the broker: it builds the components and runs their tick. [ADR-0028]
 ///
@@ -9,7 +10,8 @@ import RuleEngine
 /// ``endTick()``.
 ///
 /// `@unchecked Sendable`: everything belongs to the thread that runs the tick, which is the loop's own or, while that
-/// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox`` and ``counters``.
+/// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox``, ``counters`` and
+/// ``ShardContext/timerTicks``.
 final class Shard: @unchecked Sendable {
     /// Timer ticks between sweeps of the route cache and the sticky choices.
     private static let sweepInterval = 10
@@ -74,7 +76,8 @@ final class Shard: @unchecked Sendable {
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
             rules: rules.events, drops: drops, moves: moves,
-            retained: RetainedLookup(store: node.retained, access: access, context: context), persistence: persistence,
+            retained: RetainedLookup(store: node.retained, access: access, persistence: persistence, context: context),
+            persistence: persistence,
             context: context)
         groups = SharedGroupDispatcher(
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
@@ -263,6 +266,7 @@ final class Shard: @unchecked Sendable {
         sessions.expireDue()
         wills.undecided.timerTick()
         sessions.passOnSharedBacklogs()
+        delivery.sendLateRetained()
         persistence?.timerTick()
         admission.timerTick()
         ticksUntilSweep -= 1

@@ -63,6 +63,10 @@ struct RetainedExpiry {
 /// A level of the tree of retained topics. Under the lock of its ``RetainedStore``.
 final class RetainedLevel {
     var message: Message?
+    /// The message's number among those that have arrived from other nodes; 0 for one of this node.
+    var arrival: UInt64 = 0
+    /// The highest one that this level or a lower one has had.
+    var lastArrival: UInt64 = 0
     var children: [[UInt8]: RetainedLevel] = [:]
     /// Of the message, as ``RetainedExpiry`` orders by it.
     fileprivate(set) var expiresAt: Int64 = .max

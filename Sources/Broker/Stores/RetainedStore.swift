@@ -42,6 +42,9 @@ final class RetainedStore: Sendable {
 
     var count: Int { state.withLock { $0.count } }
 
+    /// The number of the last message that has arrived from another node.
+    var lastArrival: UInt64 { state.withLock { $0.root.lastArrival } }
+
     func hasMessage(on topic: Bytes) -> Bool { message(on: topic) != nil }
 
     /// It may have expired.
@@ -124,7 +127,7 @@ final class RetainedStore: Sendable {
                 let before = state.replica?[message.view.topic]
                 guard state.replica?.admit(message.view.topic, stamp: stamp, isDeleted: false, wall: wall) == .admitted
                 else { return .older }
-                let outcome = place(message, levels, &state, persist)
+                let outcome = place(message, levels, &state, hasArrived: true, persist)
                 if case .stored = outcome { return outcome }
                 state.replica?.revert(message.view.topic, to: before)
                 if BirthRecord.isRecord(message.view.topic),
@@ -165,13 +168,18 @@ final class RetainedStore: Sendable {
         }
     }
 
+    /// - Parameter hasArrived: it comes from another node.
     private func place(
-        _ message: Message, _ levels: [[UInt8]], _ state: inout State, isBounded: Bool = true, _ persist: () -> Bool
+        _ message: Message, _ levels: [[UInt8]], _ state: inout State, isBounded: Bool = true, hasArrived: Bool = false,
+        _ persist: () -> Bool
     ) -> Outcome {
         var level = state.root
+        let arrival = hasArrived ? level.lastArrival + 1 : 0
+        if hasArrived { level.lastArrival = arrival }
         var known = 0
         while known < levels.count, let next = level.children[levels[known]] {
             level = next
+            if hasArrived { level.lastArrival = arrival }
             known += 1
         }
         let old = known == levels.count ? level.message : nil
@@ -181,11 +189,14 @@ final class RetainedStore: Sendable {
         guard persist() else { return .refused }
         for name in levels[known...] {
             let next = Level()
+            next.lastArrival = arrival
             level.children[name] = next
             level = next
         }
         if old == nil { state.count += 1 }
         state.bytes += growth
+        // After a restart, the same message can come again with another stamp.
+        if old?.header.id != message.header.id { level.arrival = arrival }
         level.message = message
         state.expiry.update(level)
         noteChange(of: message.view.topic)
@@ -319,50 +330,67 @@ final class RetainedStore: Sendable {
 
     /// Calls `body` with the messages whose topics match, but for those that have expired.
     func match(_ filter: Bytes, now: Int64, _ body: (Message) -> Void) {
+        for message in messages(matching: filter, now: now).found { body(message) }
+    }
+
+    static let anyArrival: ClosedRange<UInt64> = 0...UInt64.max
+
+    /// - Parameter arrivals: selects messages from other nodes. Levels below which none has arrived since are skipped.
+    /// - Returns: with the ``lastArrival`` at that moment.
+    func messages(matching filter: Bytes, among arrivals: ClosedRange<UInt64> = RetainedStore.anyArrival, now: Int64)
+        -> (found: [Message], lastArrival: UInt64)
+    {
         let levels = Self.levels(of: filter)
-        guard levels.count <= Self.deepest else { return }
+        guard levels.count <= Self.deepest else { return ([], lastArrival) }
         var found: [Message] = []
-        state.withLock { state in
-            Self.collect(levels[...], at: state.root, isRoot: true) { message in
+        let arrival = state.withLock { state in
+            Self.collect(levels[...], at: state.root, isRoot: true, among: arrivals) { message in
                 if message.traits.expiresAt > now { found.append(message) }
             }
+            return state.root.lastArrival
         }
-        for message in found { body(message) }
+        return (found, arrival)
     }
 
     /// The topics of all, those of `$SYS` too, in no order.
     func topics(now: Int64) -> [String] {
         var topics: [String] = []
         state.withLock { state in
-            Self.collectAll(at: state.root, skippingSystem: false) { message in
+            Self.collectAll(at: state.root, skippingSystem: false, among: Self.anyArrival) { message in
                 if message.traits.expiresAt > now { topics.append(String(decoding: message.view.topic, as: UTF8.self)) }
             }
         }
         return topics
     }
 
-    private static func collect(_ levels: ArraySlice<[UInt8]>, at level: Level, isRoot: Bool, _ body: (Message) -> Void)
-    {
+    private static func collect(
+        _ levels: ArraySlice<[UInt8]>, at level: Level, isRoot: Bool, among arrivals: ClosedRange<UInt64>,
+        _ body: (Message) -> Void
+    ) {
+        guard level.lastArrival >= arrivals.lowerBound else { return }
         guard let name = levels.first else {
-            if let message = level.message { body(message) }
+            if let message = level.message, arrivals.contains(level.arrival) { body(message) }
             return
         }
         let rest = levels.dropFirst()
         if name == [UInt8(ascii: "#")], rest.isEmpty {
-            collectAll(at: level, skippingSystem: isRoot, body)
+            collectAll(at: level, skippingSystem: isRoot, among: arrivals, body)
         } else if name == [UInt8(ascii: "+")] {
             for (key, child) in level.children where !(isRoot && key.first == UInt8(ascii: "$")) {
-                collect(rest, at: child, isRoot: false, body)
+                collect(rest, at: child, isRoot: false, among: arrivals, body)
             }
         } else if let child = level.children[name] {
-            collect(rest, at: child, isRoot: false, body)
+            collect(rest, at: child, isRoot: false, among: arrivals, body)
         }
     }
 
-    private static func collectAll(at level: Level, skippingSystem: Bool, _ body: (Message) -> Void) {
-        if let message = level.message { body(message) }
+    private static func collectAll(
+        at level: Level, skippingSystem: Bool, among arrivals: ClosedRange<UInt64>, _ body: (Message) -> Void
+    ) {
+        guard level.lastArrival >= arrivals.lowerBound else { return }
+        if let message = level.message, arrivals.contains(level.arrival) { body(message) }
         for (key, child) in level.children where !(skippingSystem && key.first == UInt8(ascii: "$")) {
-            collectAll(at: child, skippingSystem: false, body)
+            collectAll(at: child, skippingSystem: false, among: arrivals, body)
         }
     }
 

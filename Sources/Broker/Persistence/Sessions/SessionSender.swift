@@ -20,6 +20,7 @@ final class SessionSender {
     ) {
         guard connection == held.connection, position >= held.fedBelow, let client = session.writer else { return }
         held.fedBelow = position + 1
+        if message.message.traits.isRetained { delivery.noteFed(retained: message.message.header.id, to: session) }
         if !held.skipped.isEmpty, held.skipped.remove(position) != nil { return }
         // A retained message that has not been queued yet must not follow a later message of its topic.
         if session.retainedBacklog.hasOthers, !message.isRetained {
