@@ -121,6 +121,7 @@ export default {
   Disk: "磁盘",
   "Disk full": "磁盘已满",
   "Disk stalled": "磁盘无响应",
+  "Thread stalled": "线程无响应",
   Done: "完成",
   Down: "已宕机",
   Drain: "节点疏散",

@@ -16,6 +16,7 @@ function faultName({ kind, message }) {
     disk_failed: t("Storage failed"),
     disk_full: t("Disk full"),
     disk_stalled: t("Disk stalled"),
+    stalled: t("Thread stalled"),
     unlinked: t("Broken link"),
     cut_off: t("Cut off from the leader"),
     stale: t("Not applying changes"),

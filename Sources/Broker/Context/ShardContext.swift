@@ -36,6 +36,9 @@ final class ShardContext {
     /// The node is shutting down.
     private(set) var isDraining = false
 
+    /// Other threads read it to find a stalled shard.
+    let timerTicks = Atomic<UInt64>(0)
+
     private let time: any TimeSource
     private let nodeIdentity: UInt64
     private var lastMessageNumber: UInt64

@@ -2,6 +2,7 @@ package import Cluster
 import Replication
 import RowQueue
 import Storage
+import Synchronization
 
 extension BrokerNode {
     /// The broker's part of the node's facts. Any thread, between start and stop; never blocks.
@@ -9,6 +10,7 @@ extension BrokerNode {
         var reading = BrokerReading()
         reading.wal = persistence.store?.log
         reading.clockSkewMilliseconds = clock.skewMilliseconds
+        reading.shardTicks = shards.map { $0.context.timerTicks.load(ordering: .relaxed) }
         sessionLog?.addFacts(to: &reading)
         return reading
     }

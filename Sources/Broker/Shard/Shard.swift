@@ -261,6 +261,7 @@ final class Shard: @unchecked Sendable {
     /// Call it twice a second.
     func timerTick() {
         context.assertConfined()
+        context.timerTicks.wrappingAdd(1, ordering: .relaxed)
         handlers.connections.checkDeadlines()
         resumes.timerTick()
         sessions.expireDue()

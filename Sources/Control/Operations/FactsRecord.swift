@@ -3,7 +3,8 @@ import Cluster
 /// What a node has measured about itself, and what follows from it.
 package struct FactsRecord: ControlMessage {
     package struct Finding: ControlMessage {
-        /// `disk_failed`, `disk_full`, `disk_stalled`, `unlinked`, `cut_off`, `stale`, `lagging`, `clock` or `isolated`.
+        /// `disk_failed`, `disk_full`, `disk_stalled`, `stalled`, `unlinked`, `cut_off`, `stale`, `lagging`, `clock` or
+        /// `isolated`.
         package var kind: String
         package var message: String
     }

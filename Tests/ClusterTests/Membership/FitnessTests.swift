@@ -58,6 +58,7 @@ private struct Fleet: Sendable {
         Case("no fault", nobody) { _ in },
         Case("a full disk", ["c", "c", "c"]) { $0.change("c") { $0.disk = .init(.full) } },
         Case("a replicant's stalled disk", ["r", "r", "r"]) { $0.change("r") { $0.disk = .init(.stalled) } },
+        Case("a stalled shard", ["c", "c", "c"]) { $0.change("c") { $0.hasStalledShard = true } },
         Case("a failed store", ["b", "b", "b"]) { $0.change("b") { $0.disk = .init(.failed) } },
         Case("all cores' disks are full", ["", "", "abc"]) { $0.change("abc") { $0.disk = .init(.full) } },
         Case("a full leader whose log refuses only resigns", ["", "a", "a"]) { fleet in
@@ -170,6 +171,7 @@ private struct Fleet: Sendable {
     @Test func `facts survive their encoding, and truncated ones are refused`() throws {
         var facts = try #require(Fleet().facts["a"])
         facts.leader = "b"
+        facts.hasStalledShard = true
         facts.clockSkewMilliseconds = -7
         facts.disk = .init(.stalled, detail: "the WAL")
         facts.sessions.sendsTo = ["b", "c"]

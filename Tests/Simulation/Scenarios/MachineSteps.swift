@@ -15,13 +15,14 @@ import JSONTree
 ///     unplug a                        a power loss that takes all that is not synced
 ///     skip-hours 25                   moves all clocks forward, for nodes that are down
 ///     freeze a | thaw a               SIGSTOP and SIGCONT
-///     delete a PATH                   a file or a directory in the data directory
+///     delete a PATH                   a file or a directory in the data directory; `*` ends a name
 ///     move a HOST                     gives a stopped node another address
 ///     clock a 300000                  sets by how many milliseconds the machine's wall clock is wrong
 ///     recover a [live]                `cluster recover --keep`
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
 ///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
 ///     disk a stalled|full|ok
+///     shard a stalled|ok              its last shard runs neither timers nor tasks
 struct MachineSteps {
     let world: World
 
@@ -79,6 +80,9 @@ struct MachineSteps {
             let disk = try world.node(labelled: words[0]).disk
             disk.stalls = words[1] == "stalled" ? 1 : 0
             disk.room = words[1] == "full" ? 0 : nil
+        case ("shard", 2) where ["stalled", "ok"].contains(words[1]):
+            let stalled: Set<Int> = words[1] == "stalled" ? [SimulatedNode.shards - 1] : []
+            try world.node(labelled: words[0]).broker?.suspendedShards = stalled
         case ("heal", 0): world.network.healAll()
         default: return nil
         }
@@ -94,7 +98,12 @@ struct MachineSteps {
 
     private func delete(_ name: String, from disk: MemoryDisk) throws(Violation) {
         let path = NodeProcess.dataDirectory + "/" + name
-        func isKept(_ other: String) -> Bool { other != path && !other.hasPrefix(path + "/") }
+        let pattern = path.split(separator: "/")
+        func isKept(_ other: String) -> Bool {
+            !other.split(separator: "/").starts(with: pattern) { name, wanted in
+                wanted.last == "*" ? name.starts(with: wanted.dropLast()) : name == wanted
+            }
+        }
         guard !disk.names.files.keys.allSatisfy(isKept) else { throw world.scriptError("no file in \(path)") }
         disk.changeNames {
             $0.files = $0.files.filter { isKept($0.key) }

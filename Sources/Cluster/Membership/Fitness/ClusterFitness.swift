@@ -83,6 +83,8 @@ package struct ClusterFitness: Sendable, Equatable {
         case .full: faults.append(Fault(.diskFull))
         case .failed: faults.append(Fault(.diskFailed, node.disk.detail))
         }
+        // A stalled disk is the likely cause, and has the better remedy.
+        if node.hasStalledShard, node.disk.state != .stalled { faults.append(Fault(.stalled)) }
         guard node.isMember else { return faults }
         if node.service == .cutOff { faults.append(Fault(.cutOff)) }
         if node.meta.stuckMilliseconds >= maxStall || node.meta.behindMilliseconds >= maxLag {

@@ -8,6 +8,8 @@ package struct BrokerReading {
     package var isOpen = false
     package var service = NodeFacts.Service.refusing
     package var clockSkewMilliseconds: Int64?
+    /// For each shard, a counter that rises twice a second.
+    package var shardTicks: [UInt64] = []
     package var wal: SegmentLog?
     /// The WAL of the session store.
     package var sessionStore: SegmentLog?
@@ -24,12 +26,16 @@ package struct BrokerReading {
 
 /// Measures this node's facts. It only reads published values, so it goes on while a disk or a thread is stalled.
 struct FactMeter {
+    /// Milliseconds. Far more than the tick in which a loaded machine installs a large rule set.
+    private static let maxShardStall: Int64 = 10_000
+
     private let context: ClusterContext
     private let phase: MembershipPhase
     private let engine: MetaEngine
     private let links: LinkActivity
     private var meta = ProgressMeter()
     private var sessions = ProgressMeter()
+    private var shards = ThreadMeter()
     private var wal = ProgressMeter()
     private var sessionStore = ProgressMeter()
 
@@ -63,6 +69,8 @@ struct FactMeter {
         facts.leader = leader
         facts.unlinked = Set(state.members.values.filter { alive[$0.name] != $0.id }.map(\.name))
         facts.disk = measureDisk(broker, metaStatus, sessionStatus, now: now)
+        shards.update(counters: broker.shardTicks, now: now)
+        facts.hasStalledShard = shards.stuckMilliseconds >= Self.maxShardStall
 
         let applied = context.machine.observedSequence
         let furthest = others.filter { $0.isMember && $0.epoch == state.epoch }.compactMap(\.meta.applied).max()

@@ -20,6 +20,7 @@ package struct Fault: Sendable, Equatable, CustomStringConvertible {
         case diskFailed = "disk_failed"
         case diskFull = "disk_full"
         case diskStalled = "disk_stalled"
+        case stalled
         case unlinked
         case cutOff = "cut_off"
         case stale
@@ -45,7 +46,7 @@ extension Fault.Kind {
     /// The duties that it rules out.
     package var duties: Duties {
         switch self {
-        case .diskFailed, .diskFull, .diskStalled, .unlinked, .cutOff, .stale: [.serve, .vote, .lead, .lease]
+        case .diskFailed, .diskFull, .diskStalled, .stalled, .unlinked, .cutOff, .stale: [.serve, .vote, .lead, .lease]
         // Raft uses only the monotonic clock.
         case .clock: [.serve, .lead, .lease]
         // Clients are served from the leader's store.
@@ -59,7 +60,7 @@ extension Fault.Kind {
         switch self {
         case .lagging, .isolated: 0
         case .diskFailed, .cutOff: 1000
-        case .diskFull, .diskStalled, .unlinked, .stale: 2000
+        case .diskFull, .diskStalled, .stalled, .unlinked, .stale: 2000
         // The clocks of a fleet are not corrected at the same moment.
         case .clock: 7000
         }
@@ -70,6 +71,7 @@ extension Fault.Kind {
         case .diskFailed: "its storage has failed"
         case .diskFull: "its disk is full"
         case .diskStalled: "its disk has stalled"
+        case .stalled: "one of its shard threads has stalled"
         case .unlinked: "its link to a running node is broken"
         case .cutOff: "it is cut off from the session log's leader"
         case .stale: "it is not applying the cluster's changes"
@@ -84,6 +86,7 @@ extension Fault.Kind {
         case .diskFailed: "check its disk, and read its log output"
         case .diskFull: "free space on its disk"
         case .diskStalled: "check its disk"
+        case .stalled: "check its CPU and memory, and restart it if the fault stays"
         case .unlinked, .cutOff, .isolated:
             "check the network and the firewall at the cluster ports, in both directions"
         case .stale, .lagging: "stop no other core; check its disk, CPU and network"

@@ -62,6 +62,8 @@ package struct NodeFacts: Sendable, Equatable {
     package var sessions = Log()
     package var service = Service.prompt
     package var disk = Disk()
+    /// One of its shards has not finished a tick for many seconds.
+    package var hasStalledShard = false
     /// Its system clock minus the cluster's time; nil if unknown.
     package var clockSkewMilliseconds: Int64?
     /// The members to which it has no link.
