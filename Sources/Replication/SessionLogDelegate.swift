@@ -37,4 +37,7 @@ package protocol SessionLogDelegate: AnyObject, Sendable {
 
     func report(_ event: StorageEvent)
     func report(_ findings: [Finding])
+    /// The Raft log cannot be opened, because it is damaged or lacks entries.
+    /// - Parameter reason: with the file and the next step.
+    func reportDamagedRaftLog(_ reason: String)
 }

@@ -109,6 +109,11 @@ final class StorageAlarms: Sendable {
         }
     }
 
+    func tell(damagedRaftLog reason: String) {
+        alarms.activate(
+            Self.damaged, details: ["reason": .text(reason)], message: "the Raft log of sessions is damaged: \(reason)")
+    }
+
     /// - Returns: whether the alarm has ended.
     private func endFull() -> Bool {
         guard isFull.exchange(false, ordering: .relaxed),

@@ -239,6 +239,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         countLost(findings.reduce(0) { $0 + $1.messages })
     }
 
+    func reportDamagedRaftLog(_ reason: String) { storageAlarms.sessions.tell(damagedRaftLog: reason) }
+
     private func countLost(_ messages: Int) {
         if messages > 0 { shards.first?.core.execute { $0.counters.storageLost.add(messages) } }
     }

@@ -175,12 +175,14 @@ final class SessionLogLoop {
         } catch {
             leaveRole()
             var reason = "\(error)"
-            if let error = error as? ConsensusStartError, error.kind != .unusable {
+            let isDamaged = (error as? ConsensusStartError).map { $0.kind != .unusable } ?? false
+            if isDamaged {
                 reason += ". If the other cores have a quorum, stop this one, move its data directory away, start it "
                 reason += "and join it again; otherwise restore a backup"
             }
             if problem?.reason != reason {
                 logger.error("Cannot open the session log.", metadata: ["error": "\(reason)"])
+                if isDamaged { service.delegate.reportDamagedRaftLog(reason) }
             }
             problem = (reason, now + 1000)
         }
