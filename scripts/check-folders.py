@@ -12,7 +12,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 
-# From the lowest to the highest. docs/ARCHITECTURE.md says what each is for.
+# From the lowest to the highest.
 LAYERS = {
     "RuleEngine": [
         "Text",
