@@ -1,4 +1,4 @@
-"""The rule files that come with the repository do what the README says."""
+"""The rule files that come with the repository do what their comments say."""
 
 import json
 import shutil

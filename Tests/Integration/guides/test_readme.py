@@ -5,9 +5,11 @@ import select
 import shlex
 import subprocess
 import sys
+from urllib.parse import urldefrag
 
 from support.broker import ROOT, free_port
 from support.cluster import rule_ids
+from support.markdown import converted, links
 from support.waiting import HANG_TIMEOUT, wait_for
 
 
@@ -21,6 +23,12 @@ def test_both_languages_have_the_same_examples_tables_and_figures():
         assert blocks("README.md", language) == blocks("README.zh-CN.md", language)
     for pattern in (r"^\| ", r"^- ", r"[\d.]+ µs"):
         assert re.findall(pattern, english, re.MULTILINE) == re.findall(pattern, chinese, re.MULTILINE), pattern
+
+
+def test_the_readme_links_to_every_page():
+    pages = {*ROOT.glob("docs/*.md"), *ROOT.glob("docs/guide/*.md"), *ROOT.glob("docs/reference/*.md")}
+    linked = {ROOT / urldefrag(link).url for link in links(converted(ROOT / "README.md"))}
+    assert [page.name for page in pages - linked if not page.name.endswith(".zh-CN.md")] == []
 
 
 def test_the_request_arrives_when_the_receiver_runs(sluice):
