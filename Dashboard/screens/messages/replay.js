@@ -28,7 +28,7 @@ async function follow(job, report, signal) {
 
 /** @param {Job} job */
 function remarks({ notes, redacted = 0 }) {
-  const others = notes.filter((note) => !note.includes("were redacted"));
+  const others = notes.filter((note) => !/^warning: \d+ messages? \w+ redacted/.test(note));
   return [
     redacted > 0 &&
       notice("warning", t("Parts of {n} of them were removed when they were archived.", { n: redacted })),

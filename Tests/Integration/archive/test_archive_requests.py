@@ -78,7 +78,7 @@ def test_an_action_whose_topics_are_not_archived_says_so(nodes):
         assert found["recording"] == {"extent": extent, "topics": [topic]}
         assert len(found["data"]) == (3 if extent == "some" else 0)
     result = command(nodes[0], "ctl", "sinks", "requests", "unseen")
-    assert "Nothing is recorded for this sink: no archive has all messages of other/#." in result.stderr
+    assert "Nothing is recorded for this action: no archive has all messages of other/#." in result.stderr
 
 
 def test_a_period_in_which_the_action_s_topics_were_not_archived_is_named(sluice):
