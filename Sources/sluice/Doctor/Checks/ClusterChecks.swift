@@ -66,6 +66,7 @@ enum ClusterChecks {
                 case .diskFailed: (.disk, "storage_failed", [])
                 case .diskFull: (.disk, "disk_full", ["disk_low", "disk_too_small"])
                 case .diskStalled: (.disk, "disk_stalled", [])
+                case .stalled: (.nodes, "thread_stalled", [])
                 case .clock: (.clocks, "clock_wrong", ["clock_skew"])
                 case .unlinked, .cutOff, .isolated: (.links, "link_broken", [])
                 case .stale, .lagging, nil: (.nodes, "node_lagging", ["session_log_lagging"])
