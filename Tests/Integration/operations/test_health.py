@@ -59,6 +59,7 @@ def test_rules_and_actions_fail_and_recover(sluice, client, faulty_receiver):
         in node.ctl("sinks", "show", "body").stdout
     )
     assert "s3cret" not in str(becomes(api.role("viewer"), "rules/body", "failing", "action_failing"))
+    assert "400" in becomes(api.role("viewer"), "sinks/body", "failing", "deliveries_failing")["message"]
     assert [rule["id"] for rule in api.get("rules", health="failing")["data"]] == ["body", "guarded"]
     assert api.error("GET", "sinks", health="red") == (400, "INVALID_PARAMETER")
 

@@ -103,8 +103,13 @@ extension ActionFacts {
         rows = history[.rows(sink: sink.id)]
         overflows = history[.overflows(sink: sink.id)]
         // The last error may quote a row.
-        lastError = caller.seesPayloads ? sink.lastError : sink.deliveries?.lastRefusal?.verdict.reason
-        lossCause = caller.seesPayloads ? sink.lossCause : nil
+        if caller.seesPayloads {
+            lastError = sink.lastError
+            lossCause = sink.lossCause
+        } else if let refusal = sink.deliveries?.lastRefusal?.verdict {
+            lastError = refusal.reason
+            if case .permanent = refusal { lossCause = refusal.reason }
+        }
         isHalfFull = sink.isHalfFull
         queued = SinkBacklog([sink]).rows
         isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0

@@ -16,7 +16,7 @@ package struct ActionFacts: ControlMessage {
     /// Rows that a full buffer has dropped, as failures.
     package var overflows = Outcomes()
     package var lastError: String?
-    /// Why a row has last failed or expired. Nil for a viewer, since it may quote a row.
+    /// Why a row has last failed or expired. It may quote a row, so a viewer gets only a final refusal.
     package var lossCause: String?
     package var queued = 0
     /// A buffer that has dropped rows counts as full until it is half empty.
