@@ -94,7 +94,8 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
 @pytest.mark.parametrize("language", ["en", "zh-CN"])
 def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, language):
     with brokers() as start:
-        node = serve(start, config={"listeners": {"tcp": {"inner": {"bind": "127.0.0.1:0", "enable_authn": False}}}})
+        inner = {"bind": "127.0.0.1:0", "enable_authn": False, "mountpoint": "${clientid}/"}
+        node = serve(start, config={"listeners": {"tcp": {"inner": inner}}})
         tab = open_tab(node, language)
         with Client(node.port, "anonymous") as anonymous:
             tab.go("access")
@@ -118,6 +119,7 @@ def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, l
         expect(tab.row(USER)).to_contain_text(tab.t("Trusts an unverified name"))
         tab.click("Apply these rules")
         tab.shows("Rules of these authorizers trust an unverified name: {names}.", names=tab.t("Built-in rules"))
+        tab.shows("A mountpoint trusts an unverified name.")
 
 
 def test_errors_stand_beside_their_fields_in_chinese(lone_node, open_tab):

@@ -7,6 +7,7 @@ export default {
     "先匹配客户端自己的规则，再匹配其用户的规则，最后匹配所有客户端的规则。",
   "A message to $delayed/60/a/b is published to a/b after 60 seconds.":
     "发往 $delayed/60/a/b 的消息会在 60 秒后发布到 a/b。",
+  "A mountpoint trusts an unverified name.": "挂载点信任未经验证的名称。",
   "A source subscribes at another MQTT broker, and rules read its messages.":
     "数据源订阅另一个 MQTT Broker 的消息，供规则读取。",
   "A topic to publish to cannot contain + or #.": "发布的主题不能包含 + 或 #。",

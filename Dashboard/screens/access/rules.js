@@ -98,9 +98,14 @@ function summary({ rules, warnings = [] }) {
 }
 
 /** @param {IdentityWarning[]} warnings */
-function warningState(warnings) {
-  const names = titles(warnings.map(({ source }) => source));
-  return identityNotice(warnings, t("Rules of these authorizers trust an unverified name: {names}.", { names }));
+function warningStates(warnings) {
+  const ofMountpoints = warnings.filter(({ source }) => source === "mountpoint");
+  const ofRules = warnings.filter(({ source }) => source !== "mountpoint");
+  const names = titles(ofRules.map(({ source }) => source));
+  return [
+    identityNotice(ofRules, t("Rules of these authorizers trust an unverified name: {names}.", { names })),
+    ...ofMountpoints.map((warning) => identityNotice([warning], t("A mountpoint trusts an unverified name."))),
+  ];
 }
 
 /** @param {Page} page */
@@ -117,7 +122,7 @@ export function ruleLists(page) {
     ([{ sources }, settings, warnings]) => [
       sourceState(sources, refresh),
       defaultState(settings.no_match === "allow", refresh),
-      warningState(warnings.data),
+      ...warningStates(warnings.data),
     ],
     10000,
   );
