@@ -21,7 +21,8 @@ enum AlarmChecks {
         "disk_full": "Free or add space, but delete nothing in the data directory.",
         "storage_failed": "Check the disk and the log output, and then restart the node.",
         "storage_shortage": "Raise the node's LimitNOFILE= or its memory limit.",
-        "storage_damaged": "Check the disk. Afterwards: sluice ctl alarms deactivate storage_damaged",
+        "storage_damaged":
+            "Check the disk, and follow the alarm's advice, if any. Afterwards: sluice ctl alarms deactivate storage_damaged",
         "archive_disk_low": "Free or add space on the data directory's disk.",
         "archive_copies": "Start the core nodes that are down, and check their disks: sluice ctl cluster status",
         "archive_upload": "Check the bucket, and the connector that the archive's key upload names.",
