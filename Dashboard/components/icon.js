@@ -15,7 +15,6 @@ const PATHS = {
   flow: "M3 9.5h5v5H3zM16 4h5v5h-5zM16 15h5v5h-5zM8 12h4M16 6.5h-4v11h4",
   manual: "M12 6c-2-1.5-5-2-9-2v14c4 0 7 .5 9 2 2-1.5 5-2 9-2V4c-4 0-7 .5-9 2zM12 6v14",
   event: "M13 3 5 14h6l-1 7 8-11h-6z",
-  inbound: "M3 12h12M11 8l4 4-4 4M14 4h6v16h-6",
   republish: "M17 3l3 3-3 3M4 12v-2a4 4 0 0 1 4-4h12M7 21l-3-3 3-3M20 12v2a4 4 0 0 1-4 4H4",
   up: "M6 15l6-6 6 6",
   sort: "M7 9l5-5 5 5M7 15l5 5 5-5",

@@ -18,12 +18,13 @@ import { panel, rateText } from "./flow/boxes.js";
 import { createDiagram } from "./flow/diagram.js";
 import { buildGraph, pathsThrough } from "./flow/graph.js";
 import { rowRateMeter } from "./flow/row-rates.js";
+import { loadSources } from "./source/state.js";
 
 const INTERVAL = 3000;
 const MAX_RULES = 500;
 
 /**
- * Three requests, however many rules there are.
+ * The same few requests, however many rules there are.
  * @param {AbortSignal} signal
  * @returns {Promise<FlowData>}
  */
@@ -31,7 +32,7 @@ async function load(signal) {
   const [rules, sinks, sources] = await Promise.all([
     get("rules", { metrics: true, limit: MAX_ITEMS }, signal),
     get("sinks", { limit: MAX_ITEMS }, signal),
-    get("sources", {}, signal),
+    loadSources(signal),
   ]);
   return { rules, sinks, sources };
 }
@@ -157,7 +158,7 @@ export async function render(page) {
     async (run) => {
       const data = await load(run);
       run.throwIfAborted();
-      const lists = [data.rules.meta, data.sinks.meta];
+      const lists = [data.rules.meta, data.sinks.meta, data.sources.meta];
       const missing = [...new Set(lists.flatMap((meta) => meta.missing_nodes ?? []))];
       const isCut = lists.some((meta) => meta.hasnext);
       latest = { boxes: buildGraph(data, measure(data.rules)), missing, isCut, time: Date.now() };

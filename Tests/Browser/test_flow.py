@@ -19,6 +19,7 @@ connectors:
 sources:
   mqtt:
     commands: {connector: central, parameters: {topic: "site1/command/#"}}
+    spare: {connector: central, parameters: {topic: "site1/spare"}}
 actions:
   file:
     log: {path: plant.jsonl}
@@ -93,6 +94,7 @@ def test_the_flow_shows_chains_verdicts_and_rates(plant, open_tab):
     expect(box(tab, CHAIN[-1])).to_contain_text(re.compile("Failing.*400"))
     expect(box(tab, "rule:quiet-0")).to_contain_text("Idle")
     expect(box(tab, "source:mqtt:commands")).to_contain_text("Disconnected")
+    expect(box(tab, "source:mqtt:spare")).to_contain_text("Not read")
     expect(box(tab, "source:mqtt:commands").get_by_role("link")).to_have_attribute("href", "#/sources/mqtt%3Acommands")
 
     def all_rates_show():
@@ -101,8 +103,9 @@ def test_the_flow_shows_chains_verdicts_and_rates(plant, open_tab):
 
     wait_for(all_rates_show)
     assert boxes.evaluate_all(POSITIONS) == positions
-    assert set(requests) == {"overview", "rule_action_types", "rules", "sinks", "sources"}
-    assert max(map(requests.count, ("rules", "sinks"))) <= requests.count("sources") + 1
+    polled = {"rules", "sinks", "operations/objects.list", "operations/sources.list"}
+    assert set(requests) == {"overview", "rule_action_types", *polled}
+    assert max(map(requests.count, polled)) <= min(map(requests.count, polled)) + 1
 
     box(tab, "rule:pager").get_by_role("button").click()
     assert keys(tab.main.locator(".box:not(.dimmed)")) == set(CHAIN)

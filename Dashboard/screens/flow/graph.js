@@ -8,10 +8,20 @@ import { isOpenEnded, reachOf, republishesOf } from "../../core/republish.js";
 import { href } from "../../core/router.js";
 import { displayName, ruleURL } from "../../components/links.js";
 import { backlogCount } from "../../components/sinks.js";
+import { causeText, sourceStates } from "../source/state.js";
 
 /** @typedef {Omit<FlowBox, "next" | "previous">} Description */
 
 const [SOURCE, EVENT] = ["$bridges/", "$events/"];
+/** @type {Record<SourceSummary["state"], HealthState>} the node gives a source no verdict */
+const SOURCE_HEALTH = {
+  disconnected: "failing",
+  connecting: "unknown",
+  unknown: "unknown",
+  connected: "healthy",
+  unread: "idle",
+  disabled: "disabled",
+};
 
 /**
  * @param {string} filter
@@ -34,31 +44,23 @@ function eventBox(topics) {
 }
 
 /**
- * The node gives a source a status instead of a verdict.
  * @param {string} id
- * @param {FlowSource} [source]
+ * @param {SourceSummary} [source]
  * @returns {Description}
  */
 function sourceBox(id, source) {
-  /** @type {Record<string, [HealthState, string, string]>} */
-  const states = {
-    connected: ["healthy", "working", t("Connected")],
-    connecting: ["unknown", "", t("Connecting")],
-    disconnected: ["failing", "source_disconnected", t("Disconnected")],
-    disabled: ["disabled", "disabled", t("Disabled")],
-  };
-  const status = source?.enable === false ? "disabled" : (source?.status ?? "");
-  const [state, reason, stateLabel] = states[status] ?? ["unknown", "", undefined];
+  const state = source?.state ?? "unknown";
+  const reason = state === "disconnected" ? "source_disconnected" : "";
   return {
     id: `source:${id}`,
     column: "input",
-    icon: "inbound",
+    icon: "sources",
     kind: t("Source"),
-    name: source?.name ?? id,
+    name: source?.object.name ?? id,
     url: source && href("sources", id),
-    detail: source?.parameters?.topic,
-    health: { state, reason, message: source?.status_reason ?? "", next: null },
-    stateLabel,
+    detail: source?.object.definition.parameters?.topic,
+    health: { state: SOURCE_HEALTH[state], reason, message: source ? causeText(source) : "", next: null },
+    stateLabel: sourceStates()[state][1],
   };
 }
 
@@ -160,7 +162,7 @@ export function buildGraph({ rules, sinks, sources }, rowRate) {
     const id = topic.slice(SOURCE.length);
     return sourceBox(
       id,
-      sources.find((source) => source.id === id),
+      sources.data.find(({ object }) => object.id === id),
     );
   };
   /** @type {[FlowBox, string][]} */
@@ -184,7 +186,7 @@ export function buildGraph({ rules, sinks, sources }, rowRate) {
     const reaches = reachOf(template);
     for (const topic of topics) if (reaches(topic.filter ?? "")) connect(action, topic);
   }
-  for (const source of sources) add(sourceBox(source.id, source));
+  for (const source of sources.data) add(sourceBox(source.object.id, source));
   for (const sink of sinks.data) add(sinkBox(sink));
   return [...boxes.values()];
 }

@@ -1,17 +1,9 @@
 // The flow view.
 
-interface FlowSource {
-  id: string;
-  name: string;
-  enable: boolean;
-  status: string;
-  status_reason?: string;
-  parameters?: { topic?: string };
-}
 interface FlowData {
   rules: Listing<Rule>;
   sinks: Listing<Sink>;
-  sources: FlowSource[];
+  sources: Listing<SourceSummary>;
 }
 
 interface FlowBox {

@@ -68,16 +68,24 @@ export function stateBadge({ state }) {
 }
 
 /**
- * Why it receives nothing; null while it is connected.
+ * Why it receives nothing; empty while it is connected.
  * @param {SourceSummary} source
  */
-export function cause({ state, subscriber, object, connector }) {
+export function causeText({ state, subscriber, object, connector }) {
   if (state === "unread") return t("No enabled rule reads it, so it does not connect.");
   if (state === "unknown") return t("The node that subscribes may be one that did not answer.");
-  if (state === "disabled") return isEnabled(object) && !isEnabled(connector) && t("Its connector is disabled.");
-  if (state === "connected") return null;
-  if (!subscriber) return t("No node has taken it over yet.");
-  return subscriber.status_reason && h("span", { lang: "en" }, subscriber.status_reason);
+  if (state === "disabled") return isEnabled(object) && !isEnabled(connector) ? t("Its connector is disabled.") : "";
+  if (state === "connected") return "";
+  return subscriber ? (subscriber.status_reason ?? "") : t("No node has taken it over yet.");
+}
+
+/**
+ * The same for a page. A subscriber's reason is in the node's English.
+ * @param {SourceSummary} source
+ */
+export function cause(source) {
+  const text = causeText(source);
+  return text ? h("span", { lang: source.subscriber && "en" }, text) : null;
 }
 
 /**
