@@ -147,6 +147,19 @@ def test_an_authorizer_is_tested_added_and_removed(lone_node, open_tab):
         assert suback(client, "closed") == [0]
 
 
+def test_removing_an_authorizer_before_another_needs_consent_though_the_default_denies(lone_node, open_tab):
+    api = lone_node.api
+    api.post("authorization/sources", {"type": "built_in_database"}, 204)
+    api.post("authorization/sources", {"type": "file", "rules": '{deny, all, all, ["closed"]}.'}, 204)
+    api.put("authorization/settings", api.get("authorization/settings") | {"no_match": "deny"})
+    tab = open_tab(lone_node)
+    tab.go("access", tab="authorizers")
+    for name, ticks in (("Rule list", 1), ("Built-in rules", 0)):
+        tab.click_in(tab.row(name), "Delete")
+        expect(tab.field(CONSENT)).to_have_count(ticks)
+        tab.confirm("Cancel")
+
+
 def test_every_key_of_an_authenticator_or_authorizer_has_a_chinese_label(nodes):
     def keys(fields):
         for field in fields:

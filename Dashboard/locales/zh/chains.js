@@ -12,6 +12,7 @@ export default {
   "Add {name}": "添加 {name}",
   "An authenticator checks a client's password, token or certificate.": "认证器检查客户端的密码、令牌或证书。",
   "An authorizer decides where a client may publish and subscribe.": "授权器决定客户端可以发布和订阅哪些主题。",
+  "An authorizer after it may then allow what this one denies.": "此后，排在它后面的授权器可能允许原本被它拒绝的请求。",
   Authenticators: "认证器",
   "Authenticators of {listener}": "{listener} 的认证器",
   Authorizers: "授权器",
@@ -32,7 +33,7 @@ export default {
   "It is the last authorizer, and the default is to allow. Every client can then publish and subscribe everywhere.":
     "这是最后一个授权器，且默认设置为允许。此后，任何客户端都可以发布和订阅任何主题。",
   "Its settings and secrets are deleted on all nodes.": "它的设置和密钥将从所有节点上删除。",
-  "No authenticator knows this user.": "所有认证器都不认识此用户。",
+  "No authenticator knows this user.": "所有认证器中都找不到此用户。",
   "No authenticators": "没有认证器",
   "No authorizers": "没有授权器",
   "Only these settings are asked, as they are in the form. Nothing is saved.":
@@ -54,7 +55,7 @@ export default {
     "默认设置为允许，因此仅被此授权器拒绝的请求此后将被允许。",
   "The default is to deny, so clients lose the rights and subscriptions that only this authorizer allows.":
     "默认设置为拒绝，因此客户端将失去仅由此授权器允许的权限和订阅。",
-  "The login has no credentials that an authenticator can check.": "此次登录没有认证器能够检查的凭据。",
+  "The login has no credentials that an authenticator can check.": "此次登录未提供认证器可验证的凭据。",
   "The nodes differ, so a client's result depends on its node. Compare their sluice.yaml.":
     "各节点的设置不一致，结果取决于客户端连接的节点。请比较它们的 sluice.yaml。",
   "The password is wrong.": "密码错误。",
@@ -70,7 +71,7 @@ export default {
     "以下监听器将接受任何客户端，无需登录：{names}。",
   "These listeners will refuse every new client: {names}.": "以下监听器将拒绝所有新客户端：{names}。",
   "They are asked in this order, and the first that knows a client decides. A client that none knows is refused.":
-    "按以下顺序检查，由第一个认识该客户端的认证器决定。所有认证器都不认识的客户端将被拒绝。",
+    "按以下顺序检查，由第一个能识别该客户端的认证器决定。均无法识别时，客户端将被拒绝。",
   "They are asked in this order, and the first with a rule for a request decides.":
     "按以下顺序检查，由第一个有匹配规则的授权器决定。",
   "This listener accepts every client, whatever its password.": "此监听器接受任何客户端，不检查密码。",

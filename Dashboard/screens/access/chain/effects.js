@@ -6,7 +6,7 @@ import { gather, silentNodes } from "../../../core/gather.js";
 import { t } from "../../../core/i18n.js";
 import { notice } from "../../../components/states.js";
 import { firstLoginEffects } from "../login.js";
-import { hasOther, loadChains } from "./model.js";
+import { hasLater, hasOther, loadChains } from "./model.js";
 
 /** @typedef {{ content: Child, opensAccess: boolean }} Effects */
 
@@ -69,12 +69,14 @@ async function withoutAuthorizer(id) {
   const { nodes } = emptied(chains, id);
   const allowing = settings.answers.filter(({ value }) => value.no_match === "allow").map(({ node }) => node);
   const unknown = list([...chains.missing, ...silentNodes(settings)]);
-  const opensAccess = allowing.length > 0 || unknown !== "";
+  const isFollowed = chains.shared.some((chain) => hasLater(chain, id));
+  const opensAccess = allowing.length > 0 || isFollowed || unknown !== "";
   const isOpen = allowing.some((node) => nodes.includes(node));
   const content = [
     h("p", {}, t("The requests that it allows or denies go to the next authorizer, also those of connected clients.")),
     isOpen && notice("bad", t("It is the last authorizer, and the default is to allow. Every client can then publish and subscribe everywhere.")),
     !isOpen && allowing.length > 0 && notice("bad", t("The default is to allow, so a request that only this authorizer denies is then allowed.")),
+    isFollowed && notice("bad", t("An authorizer after it may then allow what this one denies.")),
     !allowing.length && notice("warning", t("The default is to deny, so clients lose the rights and subscriptions that only this authorizer allows.")),
     unknown && notice("bad", t("{nodes} did not answer, and may allow what this authorizer denies.", { nodes: unknown })),
   ];

@@ -97,3 +97,13 @@ export function stateOf({ isEnabled, reports }, { nodes }, missing) {
 export function hasOther({ entries }, id) {
   return entries.some((entry) => entry.isEnabled && (entry.isFromFile || entry.id !== id));
 }
+
+/**
+ * Whether an enabled entry is asked after the API's entry with this id.
+ * @param {Chain} chain
+ * @param {string} id
+ */
+export function hasLater({ entries }, id) {
+  const index = entries.findIndex((entry) => !entry.isFromFile && entry.id === id);
+  return entries.slice(index + 1).some(({ isEnabled }) => isEnabled);
+}
