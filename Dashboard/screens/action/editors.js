@@ -27,9 +27,9 @@ import { itemFields } from "../rule/action-fields.js";
 function settingsForm(object, draft, fields, outcome, signal) {
   const isEditable = !object.origin && session.isAdministrator;
   const { notice: restored, button: discard } = draftControls(draft);
-  const currentName = () => object.name || draft.value.name || DRAFT_NAME;
+  const currentName = () => object.name || draft.value.name || "";
   const check = async (/** @type {AbortSignal} */ run) =>
-    (await checkEdits(outcome(currentName()).edits, run)).problems;
+    (await checkEdits(outcome(currentName() || DRAFT_NAME).edits, run)).problems;
   const submit = () => {
     const name = currentName();
     const { edits, next, content } = outcome(name);
