@@ -3,38 +3,40 @@
 import { language } from "./i18n.js";
 
 /**
- * By `screen?tab`, by `screen/` for the page of one object, or by `screen`. The first page that the manual has is taken.
- * @type {Map<string, string[]>}
+ * By `screen?tab`, by `screen/` for the page of one object, or by `screen`.
+ * @type {Map<string, string>}
  */
 const PAGES = new Map([
-  ["", ["guide/monitoring"]],
-  ["flow", ["guide/concepts", "guide/first-rule"]],
-  ["topics", ["guide/mqtt-features", "guide/dashboard"]],
-  ["topics?delayed", ["guide/mqtt-features", "guide/dashboard"]],
-  ["topics?payloads", ["guide/typed-topics"]],
-  ["clients", ["guide/troubleshooting", "guide/dropped-messages"]],
-  ["rules", ["guide/first-rule"]],
-  ["rules/", ["reference/rule-sql"]],
-  ["new-rule", ["guide/first-rule"]],
-  ["sources", ["guide/mqtt-bridge"]],
-  ["new-source", ["guide/mqtt-bridge"]],
-  ["actions", ["reference/sinks"]],
-  ["new-action", ["reference/sinks"]],
-  ["webhooks", ["guide/webhooks"]],
-  ["deliveries", ["guide/webhooks"]],
-  ["new-webhook", ["guide/webhooks"]],
-  ["messages", ["guide/archive"]],
-  ["archives", ["reference/archive"]],
-  ["new-archive", ["reference/archive"]],
-  ["access", ["guide/security"]],
-  ["access?authenticators", ["guide/security#authenticators"]],
-  ["system", ["guide/listeners"]],
-  ["system?nodes", ["reference/config"]],
-  ["system?alarms", ["guide/alarms"]],
-  ["system?audit", ["guide/security"]],
-  ["system?keys", ["guide/api"]],
-  ["system?users", ["guide/dashboard"]],
-  ["search", ["guide/dashboard"]],
+  ["", "guide/monitoring"],
+  ["flow", "guide/concepts"],
+  ["topics", "guide/mqtt-features"],
+  ["topics?delayed", "guide/mqtt-features#delayed-messages"],
+  ["topics?payloads", "guide/typed-topics"],
+  ["clients", "guide/troubleshooting"],
+  ["rules", "guide/first-rule"],
+  ["rules/", "reference/rule-sql"],
+  ["new-rule", "guide/first-rule"],
+  ["sources", "guide/mqtt-bridge"],
+  ["new-source", "guide/mqtt-bridge"],
+  ["actions", "reference/sinks"],
+  ["new-action", "reference/sinks"],
+  ["webhooks", "guide/webhooks"],
+  ["deliveries", "guide/webhooks"],
+  ["new-webhook", "guide/webhooks"],
+  ["messages", "guide/archive"],
+  ["archives", "reference/archive"],
+  ["new-archive", "reference/archive"],
+  ["access", "guide/security"],
+  ["access?authenticators", "guide/security#authenticators"],
+  ["access?authorizers", "guide/security#access-lists"],
+  ["access?rules", "guide/security#access-lists"],
+  ["system", "guide/listeners"],
+  ["system?nodes", "reference/config"],
+  ["system?alarms", "guide/alarms"],
+  ["system?audit", "guide/security#audit-log"],
+  ["system?keys", "guide/api"],
+  ["system?users", "guide/dashboard"],
+  ["search", "guide/dashboard"],
 ]);
 
 /** @type {string[]} */
@@ -50,12 +52,9 @@ export async function loadManualIndex() {
  * @param {{ name: string, id: string, query: URLSearchParams }} route
  */
 export function manualURL({ name, id, query }) {
-  const pages = PAGES.get(id ? `${name}/` : `${name}?${query.get("tab")}`) ?? PAGES.get(name) ?? [];
-  for (const page of [...pages.map((path) => `docs/${path}`), "index"]) {
-    const [path, heading] = page.split("#");
-    // A translation has other headings.
-    if (files.includes(`${path}.${language}.html`)) return `manual/${path}.${language}.html`;
-    if (files.includes(`${path}.html`)) return `manual/${path}.html${heading ? `#${heading}` : ""}`;
-  }
-  return "manual/";
+  const page = PAGES.get(id ? `${name}/` : `${name}?${query.get("tab")}`) ?? PAGES.get(name);
+  const [path, heading] = (page ? `docs/${page}` : "index").split("#");
+  // A translation has other headings.
+  if (files.includes(`${path}.${language}.html`)) return `manual/${path}.${language}.html`;
+  return `manual/${path}.html${heading ? `#${heading}` : ""}`;
 }

@@ -51,14 +51,13 @@ def test_every_link_of_the_markdown_files_resolves():
 
 def test_every_screen_has_a_page_of_the_manual():
     source = (ROOT / "Dashboard/core/manual.js").read_text()
-    entries = re.findall(r'^  \["(.*?)", \[(.*)\]\],$', source, re.MULTILINE)
+    entries = re.findall(r'^  \["(.*?)", "([\w/-]+)#?(.*)"\],$', source, re.MULTILINE)
     screens = re.findall(r'^  \["(.*?)", \[', (ROOT / "Dashboard/app.js").read_text(), re.MULTILINE)
     assert "rules" in screens
-    assert set(screens) - {screen for screen, _ in entries} == set()
-    for screen, pages in entries:
-        choices = [(ROOT / f"docs/{path}.md", anchor) for path, anchor in re.findall(r'"([\w/-]+)#?(.*?)"', pages)]
-        present = [(file, anchor) for file, anchor in choices if file in MANUAL]
-        assert present and all(resolves(*choice) for choice in present), screen
+    assert set(screens) - {screen for screen, _, _ in entries} == set()
+    for screen, path, anchor in entries:
+        file = ROOT / f"docs/{path}.md"
+        assert file in MANUAL and resolves(file, anchor), screen
 
 
 def test_the_embedded_manual_has_every_page_and_no_dead_link(fetch):
