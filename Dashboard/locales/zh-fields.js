@@ -12,7 +12,7 @@ export default {
   "allow_topics: Filters for the topics of replies, which may have placeholders. They replace the authorization of Response Topics.":
     ["允许的主题", "回复主题的过滤器，可含占位符。它们会取代对响应主题的授权检查。"],
   "allow_unaffected: Raises no alarm when the statement affects no row for many rows.":
-    ["允许不影响任何行", "许多记录的语句没有影响任何行时，不产生告警。"],
+    ["允许不影响任何行", "即使大量记录的语句没有影响任何行，也不产生告警。"],
   "alpn: The ALPN protocol names to offer.": ["ALPN", "提供的 ALPN 协议名称。"],
   "audience: For servers that require it.": ["受众", "供要求此参数的服务器使用。"],
   "auth: Credentials.": ["认证", "登录凭据。"],
@@ -97,7 +97,7 @@ export default {
   "follow_redirects: How many redirects within the same origin are followed.":
     ["重定向次数", "最多跟随多少次同源重定向。"],
   "for: How long other rows with the same key are held back after a row passes.":
-    ["抑制时长", "一条记录通过后，同一键的其他记录被拦下多久。"],
+    ["抑制时长", "一条记录通过后，抑制同一键其他记录的时长。"],
   "for: How long until the alarm fires: a duration, or an expression that gives one or its milliseconds.":
     ["持续时间", "多久之后触发告警：时长，或给出时长或毫秒数的表达式。"],
   "format: The line format; raw may contain line feeds.": ["格式", "每行的格式；raw 可以包含换行。"],
@@ -199,7 +199,7 @@ export default {
     ["仅在变化时", "任一字段与同一键上一条通过的记录不同时，记录才通过。"],
   "on_error: What happens to an event for which the SQL raises an error.":
     ["出错时", "SQL 执行出错时如何处理该事件。"],
-  "on_full: `block` slows publishers down.": ["写满时", "`block` 会减慢发布者。"],
+  "on_full: `block` slows publishers down.": ["写满时", "`block` 会对发布者施加背压。"],
   "on_missing: Whether a comparison with a value that the message lacks keeps its last result, or is false.":
     ["值缺失时", "消息缺少所比较的值时，比较是沿用上次的结果，还是视为不成立。"],
   "on_network_error: Retries refused, reset and timed-out connections.":
@@ -217,7 +217,7 @@ export default {
   "parameters: The line.": ["参数", "写入的行。"],
   "parameters: The message.": ["参数", "发布的消息。"],
   "parameters: The points.": ["参数", "写入的数据点。"],
-  "parameters: The records.": ["参数", "生产的消息。"],
+  "parameters: The records.": ["参数", "写入 Kafka 的消息。"],
   "parameters: The request.": ["参数", "发送的请求。"],
   "parameters: The server and the login.": ["参数", "服务器和登录信息。"],
   "parameters: The statement.": ["参数", "执行的语句。"],
@@ -242,7 +242,7 @@ export default {
   "payload: A text, or a mapping or list that becomes JSON.":
     ["Payload", "文本，或会转为 JSON 的映射或列表。"],
   "payload: Fields of a JSON or typed payload, at any depth.":
-    ["Payload 字段", "JSON 或有类型的 Payload 中任意层级的字段。"],
+    ["Payload 字段", "JSON 或已声明格式的 Payload 中任意层级的字段。"],
   "payload: Template; empty is the whole row.": ["Payload", "模板；留空表示整条记录。"],
   "payload_encoding: How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; decoded writes the value that it stands for.":
     ["Payload 编码", "Payload 在 JSON 中的编码方式；auto 对非 UTF-8 的 Payload 使用 base64 并加以标记；decoded 写入解码后的值。"],
@@ -292,7 +292,7 @@ export default {
   "retention: When the oldest files are deleted.": ["保留策略", "何时删除最旧的文件。"],
   "retry: When a delivery is retried.": ["重试", "何时重试投递。"],
   "retry_when: A condition like success_when that marks an error as passing: the rows wait until it ends.":
-    ["重试条件", "写法同 success_when，用于标记暂时性的错误：记录会等到错误结束。"],
+    ["重试条件", "写法同 success_when，用于标记暂时性的错误：记录会一直等待，直到错误消除。"],
   "revise: For how long after it has closed a window takes late messages, and gives a revised row. It needs time.":
     ["修订期", "窗口关闭后多久之内仍接收迟到的消息，并输出修订后的记录。需要设置 time。"],
   "rotate: When a file is rotated before the end of the hour.": ["文件轮转", "在整点之前何时轮转文件。"],
@@ -306,7 +306,7 @@ export default {
   "secret: whsec_ and base64, or any text.": ["签名密钥", "whsec_ 加 base64，或任意文本。"],
   "secret_access_key: The secret key.": ["私有访问密钥", "与该 ID 对应的密钥。"],
   "senders: How many cores send replicated rows; `auto` uses all while one does not keep up.":
-    ["发送节点数", "由多少个核心节点发送复制的记录；`auto` 表示一个跟不上时使用全部。"],
+    ["发送节点数", "由多少个核心节点发送复制的记录；`auto` 表示单个节点处理不过来时使用全部核心节点。"],
   "sentinel: For Sentinel: the name of the primary.": ["主节点名称", "用于哨兵模式：主节点的名称。"],
   "sentinel_password: The sentinels' own password, if it is not `password`.":
     ["哨兵密码", "哨兵自己的密码；与 `password` 不同时填写。"],
@@ -328,7 +328,7 @@ export default {
     ["哨兵地址", "用于哨兵模式：每个哨兵的 host:port，写成列表或用逗号分隔。"],
   "sign: Signs each request with HMAC-SHA256.": ["签名", "用 HMAC-SHA256 为每个请求签名。"],
   "silent: Emits a row when a key has had no rows for a period.":
-    ["静默告警", "某个键在一段时间内没有记录时，输出一条记录。"],
+    ["无数据告警", "某个键在一段时间内没有记录时，输出一条记录。"],
   "size: A larger file is rotated.": ["文件大小上限", "文件超过此大小时轮转。"],
   "size: Maximum size of a file's uncompressed rows.": ["文件大小上限", "单个文件中记录未压缩时的大小上限。"],
   "skip_after: A row that fails this often while other rows of its destination are delivered becomes a dead letter.":
@@ -342,9 +342,9 @@ export default {
   "success_when: A condition on status, headers and body that a response must meet to count as delivered.":
     ["成功条件", "关于 status、headers 和 body 的条件；响应满足它才算投递成功。"],
   "suppress: After a row passes, holds back other rows with its key for a period.":
-    ["抑制重复", "一条记录通过后，在一段时间内拦下同一键的其他记录。"],
+    ["抑制重复", "一条记录通过后，在一段时间内抑制同一键的其他记录。"],
   "sustained: Emits a row when WHERE has stayed true for a key for a period.":
-    ["持续告警", "某个键的 WHERE 条件持续成立一段时间时，输出一条记录。"],
+    ["条件持续告警", "某个键的 WHERE 条件持续成立一段时间时，输出一条记录。"],
   "table: The table whose keys are watched, including those that have never sent a message.":
     ["查找表", "监视此表中的键，包括从未发送过消息的键。"],
   "tags: Tags for searching.": ["标签", "用于搜索的标签。"],

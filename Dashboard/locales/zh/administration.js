@@ -98,19 +98,19 @@ export default {
   "In {n} days": "{n} 天后",
   "In {time}": "{time}后",
   "It accepts only connections from a proxy. Connect to the proxy's address.":
-    "它只接受来自代理的连接。请连接代理的地址。",
-  "It accepts only connections from a proxy.": "它只接受来自代理的连接。",
+    "仅接受来自代理的连接。请连接代理的地址。",
+  "It accepts only connections from a proxy.": "仅接受来自代理的连接。",
   "It also accepts that rules were deleted from a node's files.": "这同时表示确认已从某个节点的文件中删除规则。",
   "It asks its own authenticators.": "使用自己的认证器。",
   "It asks the node's authenticators.": "使用节点的认证器。",
   "It has enable_authn: false.": "已设置 enable_authn: false。",
-  "It is banned already.": "它已在黑名单中。",
+  "It is banned already.": "该对象已在黑名单中。",
   "It is unknown whether a login is required on {nodes}: no answer, or an older version.":
     "无法确定 {nodes} 是否要求登录：节点未响应，或版本较旧。",
   "It needs a client with SCRAM, or a client certificate from a proxy.":
-    "它需要支持 SCRAM 的客户端，或由代理转交的客户端证书。",
+    "需要支持 SCRAM 的客户端，或由代理转交的客户端证书。",
   "It refuses every client until there is an authenticator.": "在添加认证器之前，它会拒绝所有客户端。",
-  "It will not be published to {topic}.": "它将不会发布到 {topic}。",
+  "It will not be published to {topic}.": "该消息将不会发布到 {topic}。",
   "Its certificate is valid until {date}.": "证书有效期至 {date}。",
   "Its certificate's expiry date is unknown.": "证书的到期日期未知。",
   "Its connector is disabled.": "它的连接器已停用。",
@@ -231,7 +231,7 @@ export default {
   "The message has been deleted.": "该消息已被删除。",
   "The message has been published, deleted or moved to another node.": "该消息已发布、已删除或已转移到其他节点。",
   "The node that subscribes may be one that did not answer.": "负责订阅的节点可能是未响应的节点之一。",
-  "The payload is refused: {reason}": "消息内容被拒绝：{reason}",
+  "The payload is refused: {reason}": "Payload 被拒绝：{reason}",
   "The payload is too long to be copied. Use the next live message as the input.":
     "消息内容过长，未能复制。请改用下一条实时消息作为输入。",
   "The stored authenticators cannot be read.": "无法读取已保存的认证器。",
