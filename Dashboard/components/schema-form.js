@@ -12,8 +12,6 @@ import { fold } from "./layout.js";
 /** @typedef {import("./key-controls.js").Codec} Codec */
 /** @typedef {{ parent: string[], prefix: string, omit: string[], isOpen: boolean, updates: (() => void)[] }} Place */
 
-export { CODECS };
-
 const CHINESE = { ...RULE_FIELDS, ...ACCESS_FIELDS };
 
 /**

@@ -163,7 +163,7 @@ def test_a_viewer_sees_no_payload_and_no_control_that_changes_anything(nodes, op
     for route in routes:
         tab.go(*route)
         expect(tab.main.get_by_role("alert")).to_have_count(0)
-        expect(tab.main.locator(f"button:enabled:visible:text-matches('^({changes})$')")).to_have_count(0)
+        expect(tab.main.locator(f"button:not(.sort):enabled:visible:text-matches('^({changes})$')")).to_have_count(0)
         expect(tab.main.locator("pre", has_text=MARKUP)).to_have_count(0)
     tab.shows("Only administrators see payloads.")
     tab.go("rules")

@@ -1,4 +1,4 @@
-"""With many clients and rules, every screen loads one page of them."""
+"""With many clients and rules, every screen shows one page of them."""
 
 import contextlib
 import resource

@@ -6,7 +6,8 @@ import { write } from "../../core/objects.js";
 import { codeBlock } from "../../components/code.js";
 import { button, field, input, select, textArea } from "../../components/form.js";
 import { fold } from "../../components/layout.js";
-import { CODECS, bound, foldedFields, locate } from "../../components/schema-form.js";
+import { CODECS } from "../../components/key-controls.js";
+import { bound, foldedFields, locate } from "../../components/schema-form.js";
 import { notice } from "../../components/states.js";
 
 const RECEIVER = `# pip install flask standardwebhooks

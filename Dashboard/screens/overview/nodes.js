@@ -1,10 +1,10 @@
 // The node table, and draining, removing and adding nodes.
 
-import { post, request, session } from "../../core/api.js";
+import { request, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE, bytes, duration, number, shellWord } from "../../core/format.js";
+import { operateOn } from "../../core/gather.js";
 import { t } from "../../core/i18n.js";
-import { queryString } from "../../core/router.js";
 import { status } from "../../core/status.js";
 import { codeBlock } from "../../components/code.js";
 import { confirm, openDialog } from "../../components/dialog.js";
@@ -50,7 +50,7 @@ function state(node) {
  * @param {object} [body]
  */
 async function runOn(operation, { node }, body) {
-  await post(`operations/${operation}${queryString({ node })}`, body);
+  await operateOn(node, operation, body);
   status.refresh();
 }
 
