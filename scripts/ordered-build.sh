@@ -6,19 +6,24 @@
 # gets more jobs than there are CPUs, and the modules that can wait get a low priority.
 set -eu
 
-# Broker needs these, but Sinks and RuleFiles do not. They compile beside those two.
-beside_sinks='Access|Listeners|NIOEmbedded|NodeConfig|Replication|RuleState|Sessions|SwiftASN1'
-# Broker does not need these. They compile beside it.
-beside_broker='ArgumentParser[A-Za-z]*|AsyncAlgorithms|Bench|EMQXImport|HTTPTypes|HummingbirdCore|NIOExtras'
-beside_broker="$beside_broker|NIOHTTPTypes[A-Z0-9]*|OrderedCollections|ServiceLifecycle|Setup|UnixSignals"
-beside_broker="$beside_broker|RuleBench|[A-Za-z]*Simulation|[A-Za-z]*Tests"
+# The longest chain of modules keeps its priority, and modules that are not named here come third.
+first='Assertions|Buffers|Topics|RuleEngine|Archive|Sinks|RuleFiles|Broker|Control|Management|sluice'
+# The chains that lead to Sinks beside it.
+second='Atomics|NIOCore|NIOPosix|NIOHTTP1|NIOWebSocket|MQTTClient|Storage|RowQueue|Dispatcher'
+# Broker does not need these, so they compile beside it.
+last='ArgumentParser[A-Za-z]*|AsyncAlgorithms|Bench|EMQXImport|HTTPTypes|HummingbirdCore|NIOExtras'
+last="$last|NIOHTTPTypes[A-Z0-9]*|OrderedCollections|ServiceLifecycle|Setup|UnixSignals"
+last="$last|RuleBench|[A-Za-z]*Simulation|[A-Za-z]*Tests"
 
-# Prints a priority and a process id for each compiler of this build that can wait and has not been lowered yet.
+# Prints a priority and a process id for each compiler of this build whose priority is still too high.
 waiting_compilers() {
-    ps -e -ww -o pid=,ppid=,nice=,args= | awk -v build=$$ -v sinks="$beside_sinks" -v broker="$beside_broker" '
+    ps -e -ww -o pid=,ppid=,nice=,args= | awk -v build=$$ -v first="$first" -v second="$second" -v last="$last" '
+        function compiles(modules) { return $0 ~ "-module-name (" modules ") " }
         { parent[$1] = $2 }
-        $3 < 8 && $0 ~ "-module-name (" sinks ") " { wanted[$1] = 8 }
-        $3 < 19 && $0 ~ "-module-name (" broker ") " { wanted[$1] = 19 }
+        /-module-name / && !compiles(first) {
+            priority = compiles(second) ? 6 : compiles(last) ? 19 : 12
+            if ($3 < priority) wanted[$1] = priority
+        }
         END {
             for (pid in wanted) {
                 for (ancestor = pid; ancestor != build && (ancestor in parent); ) ancestor = parent[ancestor]
