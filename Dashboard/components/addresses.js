@@ -70,12 +70,14 @@ function instructions({ listener: { type }, on: { bind, login, details }, host }
   const note = (/** @type {string} */ text) => h("small", { class: "muted" }, text);
   if (!login || !details) return note(t("Its node has an older version, which does not say what a client needs."));
   if (login.state === "closed") return note(t("It refuses every client until there is an authenticator."));
-  if (details.proxy_protocol === "on") return note(t("It accepts only connections from a proxy. Connect to the proxy's address."));
+  if (details.proxy_protocol === "on")
+    return note(t("It accepts only connections from a proxy. Connect to the proxy's address."));
   if (details.websocket_path !== undefined) return note(t("Connect with an MQTT client that speaks WebSocket."));
   const [usesTLS, { path, port }] = [type === "ssl", parts(bind)];
   const options = credentials(login, authenticators);
   const isByCertificate = !options && usesTLS && login.authenticators.includes("client_certificate");
-  if (!options && !isByCertificate) return note(t("It needs a client with SCRAM, or a client certificate from a proxy."));
+  if (!options && !isByCertificate)
+    return note(t("It needs a client with SCRAM, or a client certificate from a proxy."));
   const words = [
     "mosquitto_pub",
     path ? `--unix ${shellWord(path)}` : `-h ${shellWord(host.replace(/^\[(.*)\]$/, "$1"))} -p ${port}`,
@@ -86,7 +88,8 @@ function instructions({ listener: { type }, on: { bind, login, details }, host }
   ];
   return [
     codeBlock(words.filter(Boolean).join(" ")),
-    usesTLS && note(t("ca.pem is the CA that signed the listener's certificate. The host must be a name in that certificate.")),
+    usesTLS &&
+      note(t("ca.pem is the CA that signed the listener's certificate. The host must be a name in that certificate.")),
   ];
 }
 

@@ -23,7 +23,8 @@ const parent = () => [t("Sources"), href("sources")];
 /** @param {SourceSummary} source */
 async function confirmDelete({ object, rules }) {
   const { type, name } = object;
-  if (rules.length) throw new Error(t("These rules read it: {rules}. Change or delete them first.", { rules: rules.join(", ") }));
+  if (rules.length)
+    throw new Error(t("These rules read it: {rules}. Change or delete them first.", { rules: rules.join(", ") }));
   await change({
     title: t("Delete {name}", { name }),
     verb: t("Delete"),

@@ -22,7 +22,7 @@ function nameCell({ object: { id, name, definition } }) {
   const topic = definition.parameters?.topic;
   return [
     h("a", { href: href("sources", id), "aria-label": name }, h("strong", {}, shortened(name))),
-    topic && h("small", { class: "below" }, topicList([topic])),
+    topic && h("small", { class: "below wide" }, topicList([topic])),
   ];
 }
 
@@ -61,7 +61,11 @@ export function render(page) {
     columns,
     states: { name: "state", labels: sourceStates(), of: ({ state }) => state },
     empty: () =>
-      emptyState("sources", t("No sources"), t("A source subscribes at another MQTT broker, and rules read its messages.")),
+      emptyState(
+        "sources",
+        t("No sources"),
+        t("A source subscribes at another MQTT broker, and rules read its messages."),
+      ),
   });
   const add = h("a", { class: "button primary", href: href("new-source") }, icon("add"), t("New source"));
   replace(

@@ -48,6 +48,7 @@ def test_an_authenticator_is_tested_added_edited_and_removed(lone_node, open_tab
     tab.fill({"url": service.url, "headers": "x-key: canary", "pool_size": "0"})
     expect(error_of(tab, "pool_size")).to_contain_text("Enter an integer" if language == "en" else "请输入")
     tab.field("pool_size").fill("")
+    assert findings(tab) == []
     tab.open_dialog("Test")
     tab.fill({"User name": MARKUP, "Password or token": "wrong"})
     tab.click("Test the login")
@@ -71,6 +72,7 @@ def test_an_authenticator_is_tested_added_edited_and_removed(lone_node, open_tab
     expect(tab.card("Test a login").get_by_role("status")).to_contain_text(tab.t("Allowed"))
     assert service.seen[-1]["headers"]["x-key"] == "canary"
 
+    device = Client(lone_node.port, "device", username="ann", password="right")
     service.status = 503
     assert connack(lone_node.port, username="ann", password="right") == 0x88
     tab.go("access", tab="authenticators")
@@ -86,6 +88,8 @@ def test_an_authenticator_is_tested_added_edited_and_removed(lone_node, open_tab
     tab.confirm("Delete")
     tab.shows("No authenticators")
     assert connack(lone_node.port) == 0
+    with device:
+        device.ping()
 
 
 def test_entries_of_the_configuration_are_read_only_and_a_viewer_changes_nothing(open_tab, service):

@@ -103,6 +103,7 @@ export default {
   "It also accepts that rules were deleted from a node's files.": "这同时表示确认已从某个节点的文件中删除规则。",
   "It asks its own authenticators.": "使用自己的认证器。",
   "It asks the node's authenticators.": "使用节点的认证器。",
+  "It cannot connect or subscribe, and keeps trying.": "无法连接或订阅，正在持续重试。",
   "It has enable_authn: false.": "已设置 enable_authn: false。",
   "It is banned already.": "该对象已在黑名单中。",
   "It is unknown whether a login is required on {nodes}: no answer, or an older version.":

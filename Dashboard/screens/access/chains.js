@@ -20,7 +20,9 @@ export function authenticatorList({ signal }) {
   /** @param {[Chains, Listener[]]} answers */
   const view = ([chains, listeners]) => {
     if (test) test.offer(listeners.map(({ id }) => id));
-    const order = t("They are asked in this order, and the first that knows a client decides. A client that none knows is refused.");
+    const order = t(
+      "They are asked in this order, and the first that knows a client decides. A client that none knows is refused.",
+    );
     return chainCards(chains, [h("p", { class: "muted" }, order), listenerNotices(listeners)], refresh);
   };
   /** @type {ReturnType<typeof liveRegion>} */

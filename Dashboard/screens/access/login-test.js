@@ -31,7 +31,14 @@ function refusal(reason) {
 function decisionView({ allowed, reason, is_anonymous: isAnonymous, is_superuser: isSuperuser, steps }) {
   const answers = { allow: t("Allowed"), deny: t("Denied"), ignore: t("Passed on") };
   const step = (/** @type {LoginDecision["steps"][0]} */ { id, answer, problem }) =>
-    h("li", {}, entryTitle(id), t(": "), answers[answer], problem && h("small", { class: "below", lang: "en" }, problem));
+    h(
+      "li",
+      {},
+      entryTitle(id),
+      t(": "),
+      answers[answer],
+      problem && h("small", { class: "below", lang: "en" }, problem),
+    );
   return notice(
     isAnonymous ? "warning" : allowed ? "good" : "bad",
     h("strong", {}, allowed ? t("Allowed") : t("Denied")),
@@ -71,7 +78,11 @@ export function loginTest({ draft }) {
   };
   const fields = form(
     check,
-    h("p", { class: "muted" }, t("This node checks the login; no client connects. Certificates and SCRAM cannot be tested here.")),
+    h(
+      "p",
+      { class: "muted" },
+      t("This node checks the login; no client connects. Certificates and SCRAM cannot be tested here."),
+    ),
     h(
       "div",
       { class: "fields" },

@@ -85,7 +85,8 @@ export function causeText({ state, subscriber, object, connector }) {
  */
 export function cause(source) {
   const text = causeText(source);
-  return text ? h("span", { lang: source.subscriber && "en" }, text) : null;
+  if (!text || !source.subscriber) return text;
+  return [t("It cannot connect or subscribe, and keeps trying."), " ", h("span", { lang: "en" }, text)];
 }
 
 /**

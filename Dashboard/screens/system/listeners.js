@@ -18,7 +18,10 @@ import { listTable } from "../../components/table.js";
 function certificate({ type }, { details }) {
   if (type !== "ssl" && type !== "wss") return null;
   if (!details?.certificate_expires_at) return t("Its certificate's expiry date is unknown.");
-  return t("Its certificate is valid until {date}.", { date: timestamp(Date.parse(details.certificate_expires_at)).slice(0, 10) });
+  return t(
+    "Its certificate is valid until {date}.",
+    { date: timestamp(Date.parse(details.certificate_expires_at)).slice(0, 10) },
+  );
 }
 
 /** @param {Listener} listener */
@@ -27,7 +30,10 @@ function nodeLines(listener) {
   const silent = login.unknown_nodes.filter((name) => !statuses.some(({ node }) => node === name));
   const isCluster = statuses.length + silent.length > 1;
   const line = (/** @type {NodeListener} */ on) => {
-    const notes = [certificate(listener, on), on.details?.proxy_protocol === "on" && t("It accepts only connections from a proxy.")];
+    const notes = [
+      certificate(listener, on),
+      on.details?.proxy_protocol === "on" && t("It accepts only connections from a proxy."),
+    ];
     return h(
       "li",
       {},
@@ -53,7 +59,10 @@ function healthCell({ health }) {
 
 /** @param {Listener} listener */
 function connections({ status: { current_connections: count, max_connections: limit } }) {
-  return [number(count), typeof limit === "number" && h("small", { class: "below muted" }, t("Limit"), " ", number(limit))];
+  return [
+    number(count),
+    typeof limit === "number" && h("small", { class: "below muted" }, t("Limit"), " ", number(limit)),
+  ];
 }
 
 /** @param {Page} page */
@@ -72,5 +81,10 @@ export function listenerList(page) {
     empty: () => h("p", { class: "padded muted" }, t("No listener is running.")),
   });
   list.element.classList.add("listeners");
-  return card("", null, list.element, h("p", { class: "card-footer" }, t("Listeners are set in each node's sluice.yaml.")));
+  return card(
+    "",
+    null,
+    list.element,
+    h("p", { class: "card-footer" }, t("Listeners are set in each node's sluice.yaml.")),
+  );
 }

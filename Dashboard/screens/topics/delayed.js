@@ -62,9 +62,19 @@ export function delayedList(page) {
     ];
   /** @type {import("../../components/table.js").Column<DelayedMessage>[]} */
   const columns = [
-    [t("Topic"), ({ topic }) => h("span", { class: "mono" }, shortened(topic)), "", ["topic", ({ topic, msgid }) => `${topic} ${msgid}`]],
+    [
+      t("Topic"),
+      ({ topic }) => h("span", { class: "mono" }, shortened(topic)),
+      "",
+      ["topic", ({ topic, msgid }) => `${topic} ${msgid}`],
+    ],
     [t("Due"), dueTime, "", ["due", (message) => Date.parse(message.expected_at)]],
-    [t("Client"), (message) => clientLink(message.from_clientid), "wide", ["client", (message) => message.from_clientid]],
+    [
+      t("Client"),
+      (message) => clientLink(message.from_clientid),
+      "wide",
+      ["client", (message) => message.from_clientid],
+    ],
     ["QoS", ({ qos }) => qos, "number wide"],
     [t("Size"), (message) => bytes(message.payload_bytes), "number wide", ["size", (message) => message.payload_bytes]],
     [t("Node"), ({ node }) => node, "wide", ["node", ({ node }) => node]],
@@ -75,7 +85,11 @@ export function delayedList(page) {
     columns,
     load: (query, signal) => get("mqtt/delayed/messages", { ...query, topic: page.query.get("topic") }, signal),
     empty: () =>
-      emptyState("topics", t("No delayed messages"), t("A message to $delayed/60/a/b is published to a/b after 60 seconds.")),
+      emptyState(
+        "topics",
+        t("No delayed messages"),
+        t("A message to $delayed/60/a/b is published to a/b after 60 seconds."),
+      ),
   });
   return card("", null, filterBar(page, refresh, searchInput("topic", t("Topic filter"))), list.element);
 }

@@ -48,7 +48,7 @@ export class TopicNode {
     /** @type {Map<string, [time: number, value: number][]>} */
     this.series = new Map();
     this.isRetained = false;
-    /** @type {string | undefined} the beginning of the payload that was retained when the exploration began; undefined if it is binary */
+    /** @type {string | undefined} the beginning of the retained payload, unless it is binary */
     this.retainedText = undefined;
     /** @type {boolean | undefined} what the user has chosen */
     this.isOpen = undefined;

@@ -61,7 +61,8 @@ export async function confirmToggle(kind, { id, isEnabled }, refresh) {
   const values = { name: entryTitle(id) };
   const action = () => setEnabled(kind, id, !isEnabled).then(refresh);
   if (isEnabled) return confirmRemoving(kind, id, { title: t("Disable {name}", values), verb: t("Disable"), action });
-  confirm({ title: t("Enable {name}", values), verb: t("Enable"), content: await effectsOfAdding(kind, false), action });
+  const content = await effectsOfAdding(kind, false);
+  confirm({ title: t("Enable {name}", values), verb: t("Enable"), content, action });
 }
 
 /**
@@ -76,7 +77,11 @@ export async function confirmDelete(kind, { id }, refresh) {
     action: () => operate("chains.delete", { kind, id }).then(refresh),
   };
   const isBuiltIn = id.endsWith("built_in_database");
-  const note = h("p", {}, isBuiltIn ? t("The built-in users and rules stay.") : t("Its settings and secrets are deleted on all nodes."));
+  const note = h(
+    "p",
+    {},
+    isBuiltIn ? t("The built-in users and rules stay.") : t("Its settings and secrets are deleted on all nodes."),
+  );
   if ((await loadDefinition(kind, id)).enable) return confirmRemoving(kind, id, { ...options, note });
   confirm({ ...options, isDestructive: true, content: note });
 }
@@ -94,7 +99,14 @@ export function confirmMoveUp(kind, entry, previous, refresh) {
   confirm({
     title: t("Move up"),
     verb: t("Move up"),
-    content: h("p", {}, t("{name} is then asked before {other}. The first that decides wins, so it may allow what {other} denies.", values)),
+    content: h(
+      "p",
+      {},
+      t(
+        "{name} is then asked before {other}. The first that decides wins, so it may allow what {other} denies.",
+        values,
+      ),
+    ),
     action: () => operate("chains.move", { entry: { kind, id }, position }).then(refresh),
   });
 }

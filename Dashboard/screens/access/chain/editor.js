@@ -13,7 +13,7 @@ import { loadDefinition } from "./changes.js";
 import { effectsOfAdding } from "./effects.js";
 import { entryTitle, newDefinition } from "./types.js";
 
-const HASH = "password_hash_algorithm";
+const LOOKUP_KEYS = ["query", "cmd", "password_hash_algorithm"];
 const START_ERRORS = { query: /^query: /, cmd: /^cmd: /, rules: /^the access list: /, url: /over HTTP: the URL/ };
 
 /**
@@ -22,18 +22,20 @@ const START_ERRORS = { query: /^query: /, cmd: /^cmd: /, rules: /^the access lis
  * @returns {FormKey}
  */
 function takingPEM(key) {
-  return { ...key, multiline: key.multiline || /^(cacert|cert|key)file$/.test(key.name), fields: key.fields?.map(takingPEM) };
+  const multiline = key.multiline || /^(cacert|cert|key)file$/.test(key.name);
+  return { ...key, multiline, fields: key.fields?.map(takingPEM) };
 }
 
 /**
- * The hash algorithm must fit the stored passwords, so it is not among the rarely used keys.
+ * The server's keys, then its query. The hash algorithm must fit the stored passwords, so it is never folded.
  * @param {ChainType} type
  * @param {Definition} definition
  */
 function typeFields({ fields }, definition) {
   if (!fields.length) return h("p", { class: "muted" }, t("It has no settings."));
-  const keys = fields.map(takingPEM).map((key) => (key.name === HASH ? { ...key, main: true } : key));
-  return schemaFields(keys, definition);
+  const server = fields.filter(({ name }) => !LOOKUP_KEYS.includes(name)).map(takingPEM);
+  const lookup = fields.filter(({ name }) => LOOKUP_KEYS.includes(name)).map((key) => ({ ...key, main: true }));
+  return [schemaFields(server, definition), lookup.length > 0 && schemaFields(lookup, definition)];
 }
 
 /**
@@ -61,7 +63,7 @@ export async function editEntry(kind, id, taken, refresh) {
   if (!types.length) throw new Error(t("Each type can be added once, and all are in use."));
   const entry = { kind, id: id ?? undefined };
   const chosen = select(types.map((type) => [type.id, entryTitle(type.id)]), null);
-  const fields = h("div", { class: "stack" });
+  const fields = h("div", { class: "stack chain-fields" });
   /** @type {Definition} */
   let definition = {};
   const showType = () => {
@@ -76,7 +78,9 @@ export async function editEntry(kind, id, taken, refresh) {
     /** @type {{ problems: FieldProblem[] }} */
     const { problems } = await operate("chains.check", { entry, definition: { ...definition, enable: true } }, signal);
     // A rule list needs either of two keys.
-    return problems.map((each) => (definition.type === "file" && !each.path.length ? { ...each, path: ["rules"] } : each));
+    return problems.map(
+      (each) => (definition.type === "file" && !each.path.length ? { ...each, path: ["rules"] } : each),
+    );
   };
   const store = async () => {
     if (id !== null && JSON.stringify(await loadDefinition(kind, id)) !== JSON.stringify(stored))
@@ -97,7 +101,10 @@ export async function editEntry(kind, id, taken, refresh) {
   const test = kind === "authentication" ? loginTest({ draft }) : accessTest({ draft });
   const openTest = () => {
     test.clear();
-    openDialog(t("Test"), [h("p", {}, t("Only these settings are asked, as they are in the form. Nothing is saved.")), test.element]);
+    openDialog(
+      t("Test"),
+      [h("p", {}, t("Only these settings are asked, as they are in the form. Nothing is saved.")), test.element],
+    );
   };
   const life = new AbortController();
   const addition = kind === "authentication" ? t("Add an authenticator") : t("Add an authorizer");

@@ -19,7 +19,9 @@ const list = (/** @type {string[]} */ names) => [...new Set(names)].join(", ");
  */
 function emptied({ shared, missing }, id) {
   // All nodes have the API's entries.
-  const isCovered = shared.some(({ entries }) => entries.some((each) => each.isEnabled && !each.isFromFile && each.id !== id));
+  const isCovered = shared.some(
+    ({ entries }) => entries.some((each) => each.isEnabled && !each.isFromFile && each.id !== id),
+  );
   return {
     nodes: shared.filter((chain) => !hasOther(chain, id)).flatMap(({ nodes }) => nodes),
     unknown: isCovered ? [] : missing,
@@ -36,7 +38,9 @@ async function withoutAuthenticator(id) {
   const { nodes, unknown } = emptied(chains, id);
   const affected = listeners.flatMap(({ id: listener, node_status: statuses }) =>
     statuses
-      .filter(({ node, login }) => nodes.includes(node) && /^(node_|authenticators_unreadable)/.test(login?.reason ?? ""))
+      .filter(
+        ({ node, login }) => nodes.includes(node) && /^(node_|authenticators_unreadable)/.test(login?.reason ?? ""),
+      )
       .map(({ node, details }) => ({ name: statuses.length > 1 ? `${listener} (${node})` : listener, details })),
   );
   const named = (/** @type {boolean} */ isOpen) =>
@@ -50,12 +54,17 @@ async function withoutAuthenticator(id) {
       {},
       nodes.length
         ? t("It is the last authenticator. Connected clients stay connected.")
-        : t("The remaining authenticators decide alone, and may accept a client that this one refuses. Connected clients stay connected."),
+        : t(
+          "The remaining authenticators decide alone, and may accept a client that this one refuses. Connected clients stay connected.",
+        ),
     ),
     open && notice("bad", t("These listeners will accept every client without a login: {names}.", { names: open })),
     closed && notice("warning", t("These listeners will refuse every new client: {names}.", { names: closed })),
     doubtful &&
-      notice("bad", t("{nodes} may then accept every client without a login: no answer, or an older version.", { nodes: doubtful })),
+      notice(
+        "bad",
+        t("{nodes} may then accept every client without a login: no answer, or an older version.", { nodes: doubtful }),
+      ),
   ];
   return { content, opensAccess: Boolean(open || doubtful) };
 }
@@ -74,11 +83,23 @@ async function withoutAuthorizer(id) {
   const isOpen = allowing.some((node) => nodes.includes(node));
   const content = [
     h("p", {}, t("The requests that it allows or denies go to the next authorizer, also those of connected clients.")),
-    isOpen && notice("bad", t("It is the last authorizer, and the default is to allow. Every client can then publish and subscribe everywhere.")),
-    !isOpen && allowing.length > 0 && notice("bad", t("The default is to allow, so a request that only this authorizer denies is then allowed.")),
+    isOpen && notice(
+      "bad",
+      t(
+        "It is the last authorizer, and the default is to allow. Every client can then publish and subscribe everywhere.",
+      ),
+    ),
+    !isOpen && allowing.length > 0 && notice(
+      "bad",
+      t("The default is to allow, so a request that only this authorizer denies is then allowed."),
+    ),
     isFollowed && notice("bad", t("An authorizer after it may then allow what this one denies.")),
-    !allowing.length && notice("warning", t("The default is to deny, so clients lose the rights and subscriptions that only this authorizer allows.")),
-    unknown && notice("bad", t("{nodes} did not answer, and may allow what this authorizer denies.", { nodes: unknown })),
+    !allowing.length && notice(
+      "warning",
+      t("The default is to deny, so clients lose the rights and subscriptions that only this authorizer allows."),
+    ),
+    unknown &&
+      notice("bad", t("{nodes} did not answer, and may allow what this authorizer denies.", { nodes: unknown })),
   ];
   return { content, opensAccess };
 }

@@ -1,4 +1,4 @@
-// The authenticators or the authorizers of all nodes. A node's own sluice.yaml can make its chain differ from the others'.
+// The authenticators or the authorizers of all nodes. A node's sluice.yaml can make its chain differ.
 
 import { gather, silentNodes } from "../../../core/gather.js";
 

@@ -10,7 +10,6 @@ import { highlightedJSON, preformatted } from "../../../components/code.js";
 import { openDialog } from "../../../components/dialog.js";
 import { button, toggleSwitch } from "../../../components/form.js";
 import { healthStates } from "../../../components/health.js";
-import { icon } from "../../../components/icon.js";
 import { card, padded } from "../../../components/layout.js";
 import { originLabel } from "../../../components/links.js";
 import { badge, emptyState, missingNodes, notice } from "../../../components/states.js";
@@ -66,10 +65,20 @@ async function showDetails(entry, { listener, nodes }) {
     ? highlightedJSON(JSON.stringify({ ...definition, id: undefined, origin: undefined }))
     : (await operateOn(nodes[0], "conf.show", { key })).yaml;
   openDialog(entryTitle(id), [
-    isFromFile && notice("neutral", t("It is defined in sluice.yaml, so it is read-only. Change it there, and restart the node.")),
+    isFromFile &&
+      notice("neutral", t("It is defined in sluice.yaml, so it is read-only. Change it there, and restart the node.")),
     reports.length > 0 && [
-      table(t("Nodes"), reports, [[t("Node"), ({ node }) => node], ...counterColumns((/** @type {Reports[0]} */ report) => [report])]),
-      h("div", {}, causes(entry), h("small", { class: "below muted" }, t("Counted since the node started or the settings changed."))),
+      table(
+        t("Nodes"),
+        reports,
+        [[t("Node"), ({ node }) => node], ...counterColumns((/** @type {Reports[0]} */ report) => [report])],
+      ),
+      h(
+        "div",
+        {},
+        causes(entry),
+        h("small", { class: "below muted" }, t("Counted since the node started or the settings changed.")),
+      ),
     ],
     preformatted(settings),
   ]);
@@ -87,7 +96,8 @@ function chainTable({ kind, missing }, chain, refresh) {
     button(entryTitle(entry.id), () => showDetails(entry, chain), { class: "link" }),
     entry.isFromFile && h("small", { class: "below" }, originLabel("sluice.yaml")),
   ];
-  const state = (/** @type {ChainEntry} */ entry) => [badge(...healthStates()[stateOf(entry, chain, missing)]), causes(entry)];
+  const state = (/** @type {ChainEntry} */ entry) =>
+    [badge(...healthStates()[stateOf(entry, chain, missing)]), causes(entry)];
   const toggle = (/** @type {ChainEntry} */ entry) =>
     toggleSwitch(
       t("Enable {name}", { name: entryTitle(entry.id) }),
@@ -99,7 +109,7 @@ function chainTable({ kind, missing }, chain, refresh) {
     const previous = entries[entries.indexOf(entry) - 1];
     const canMove = previous && !(entry.isFromFile && previous.isFromFile);
     return [
-      canMove && button(icon("up"), () => confirmMoveUp(kind, entry, previous, refresh), { class: "plain", "aria-label": t("Move up") }),
+      canMove && button(t("Move up"), () => confirmMoveUp(kind, entry, previous, refresh), { class: "plain" }),
       entry.isFromFile
         ? h("small", { class: "muted" }, t("Read-only"))
         : [
@@ -130,25 +140,46 @@ export function chainCards(chains, explanation, refresh) {
   const { kind, shared, ofListeners, missing } = chains;
   const isLogin = kind === "authentication";
   const taken = shared.flatMap(({ entries }) => entries.map(({ id }) => id));
-  const add = button(isLogin ? t("Add an authenticator") : t("Add an authorizer"), () => editEntry(kind, null, taken, refresh), { class: "primary" });
+  const addition = isLogin ? t("Add an authenticator") : t("Add an authorizer");
+  const add = button(addition, () => editEntry(kind, null, taken, refresh), { class: "primary" });
   const empty = () =>
     isLogin
-      ? emptyState("access", t("No authenticators"), t("An authenticator checks a client's password, token or certificate."))
+      ? emptyState(
+        "access",
+        t("No authenticators"),
+        t("An authenticator checks a client's password, token or certificate."),
+      )
       : emptyState("access", t("No authorizers"), t("An authorizer decides where a client may publish and subscribe."));
   const nodesOf = (/** @type {Chain} */ { nodes }) => h("h3", { class: "padded" }, nodes.join(", "));
-  const differ = notice("warning", t("The nodes differ, so a client's result depends on its node. Compare their sluice.yaml."));
+  const differ = notice(
+    "warning",
+    t("The nodes differ, so a client's result depends on its node. Compare their sluice.yaml."),
+  );
   return [
     card(
       isLogin ? t("Authenticators") : t("Authorizers"),
       session.isAdministrator && add,
       padded(explanation, missingNodes(missing), shared.length > 1 && differ),
-      shared.map((chain) => [shared.length > 1 && nodesOf(chain), chain.entries.length ? chainTable(chains, chain, refresh) : empty()]),
+      shared.map(
+        (chain) => [
+          shared.length > 1 && nodesOf(chain),
+          chain.entries.length ? chainTable(chains, chain, refresh) : empty(),
+        ],
+      ),
     ),
     ofListeners.map((chain) =>
       card(
         t("Authenticators of {listener}", { listener: chain.listener ?? "" }),
         null,
-        padded(h("p", { class: "muted" }, t("This listener asks only these."), " ", t("On {nodes}.", { nodes: chain.nodes.join(", ") }))),
+        padded(
+          h(
+            "p",
+            { class: "muted" },
+            t("This listener asks only these."),
+            " ",
+            t("On {nodes}.", { nodes: chain.nodes.join(", ") }),
+          ),
+        ),
         chainTable(chains, chain, refresh),
       ),
     ),
