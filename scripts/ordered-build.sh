@@ -8,8 +8,8 @@ set -eu
 
 # The longest chain of modules keeps its priority, and modules that are not named here come third.
 first='Assertions|Buffers|Topics|RuleEngine|Archive|Sinks|RuleFiles|Broker|Control|Management|sluice'
-# The chains that lead to Sinks beside it.
-second='Atomics|NIOCore|NIOPosix|NIOHTTP1|NIOWebSocket|MQTTClient|Storage|RowQueue|Dispatcher'
+# The other chains that lead to Sinks and Broker.
+second='Atomics|NIOCore|NIOPosix|NIOHTTP1|NIOWebSocket|MQTTClient|Storage|RowQueue|Dispatcher|Cluster|Replication'
 # Broker does not need these, so they compile beside it.
 last='ArgumentParser[A-Za-z]*|AsyncAlgorithms|Bench|EMQXImport|HTTPTypes|HummingbirdCore|NIOExtras'
 last="$last|NIOHTTPTypes[A-Z0-9]*|OrderedCollections|ServiceLifecycle|Setup|UnixSignals"
