@@ -9,7 +9,8 @@ set -eu
 # The longest chain of modules keeps its priority, and modules that are not named here come third.
 first='Assertions|Buffers|Topics|RuleEngine|Archive|Sinks|RuleFiles|Broker|Control|Management|sluice'
 # The other chains that lead to Sinks and Broker.
-second='Atomics|NIOCore|NIOPosix|NIOHTTP1|NIOWebSocket|MQTTClient|Storage|RowQueue|Dispatcher|Cluster|Replication'
+second='Atomics|NIOCore|NIOPosix|NIOHTTP1|NIOWebSocket|MQTTClient|Storage|RowQueue|Dispatcher'
+second="$second|Cluster|Replication|SwiftASN1|Access|NodeConfig|Listeners"
 # Broker does not need these, so they compile beside it.
 last='ArgumentParser[A-Za-z]*|AsyncAlgorithms|Bench|EMQXImport|HTTPTypes|HummingbirdCore|NIOExtras'
 last="$last|NIOHTTPTypes[A-Z0-9]*|OrderedCollections|ServiceLifecycle|Setup|UnixSignals"
