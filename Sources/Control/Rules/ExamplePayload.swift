@@ -5,7 +5,9 @@ enum ExamplePayload {
     /// Each field that the statement reads has a value that meets its first comparison with a literal, or else 1.
     static func text(for sql: String) -> String {
         var payload: JSONValue = [:]
-        let comparisons = sql.matches(of: #/([\w.]+)\s*(<>|[<>!=]?=|[<>])\s*(?:(-?\d+(?:\.\d+)?)|'([^']*)')/#)
+        // Every word matches. Else a long one would be tried again from each of its characters.
+        let words = sql.matches(of: #/([\w.]+)(?:\s*(<>|[<>!=]?=|[<>])\s*(?:(-?\d+(?:\.\d+)?)|'([^']*)'))?/#)
+        let comparisons = words.filter { $0.2 != nil }
         let reads = sql.matches(of: #/\b(payload((?:\.\w+){1,8}))(?:\s+[Aa][Ss]\s+(\w+))?/#.wordBoundaryKind(.simple))
         // The first read of a field decides.
         for read in reads.prefix(100).reversed() {
@@ -16,7 +18,7 @@ enum ExamplePayload {
         return payload.text
     }
 
-    private static func meeting(_ comparison: Substring, number: Double?, text: Substring?) -> JSONValue {
+    private static func meeting(_ comparison: Substring?, number: Double?, text: Substring?) -> JSONValue {
         let isUnequal = comparison == "!=" || comparison == "<>"
         guard let number else { return .string(String(text ?? "") + (isUnequal ? "x" : "")) }
         let step: Double = comparison == ">" || isUnequal ? 1 : comparison == "<" ? -1 : 0
