@@ -21,8 +21,11 @@ package final class BackgroundClient: @unchecked Sendable {
     /// The connection's ``ClientConnection/sentBytes`` and ``ClientConnection/blockingBytes``, up to half a second ago.
     package var traffic: (sent: Int, blocking: Int) { measured.withLock { $0 } }
 
-    /// - Returns: why the endpoint's TLS files cannot be used.
+    /// - Returns: why the TLS files that the endpoint names cannot be used. The host's CA certificates are not among them:
+    ///   they may be installed later, and each connection reports their absence.
     package static func problem(with endpoint: Endpoint) -> String? {
+        var endpoint = endpoint
+        if endpoint.caFile == nil { endpoint.verifiesServer = false }
         do { _ = try Dialer.context(endpoint) } catch { return error.reason }
         return nil
     }
