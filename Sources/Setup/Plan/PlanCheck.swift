@@ -29,10 +29,10 @@ struct PlanCheck {
         if plan.allowsPlainMQTT {
             warnings.append("On port \(plan.ports.mqtt), passwords and messages cross the network unencrypted.")
         }
-        if plan.hasService, ServiceUnit.hiddenFolders.contains(where: { plan.program.hasPrefix($0 + "/") }) {
+        if plan.hasService, ServiceUnit.hides(plan.program) {
             warnings.append(
                 "The service cannot run \(plan.program), because it sees no home or temporary folders. "
-                    + "Move Sluice, for example to /opt/sluice, and add its path to the command: install.sh /opt/sluice/bin/sluice"
+                    + "Install Sluice elsewhere, and add its path to the command: install.sh \(SetupPlan.tarballProgram)"
             )
         }
         return warnings

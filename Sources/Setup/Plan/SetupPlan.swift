@@ -33,6 +33,10 @@ struct SetupPlan: Codable {
         var nodeDashboard: Int { link + 3 }
     }
 
+    /// Where a service finds a tarball that was unpacked in a home or temporary folder.
+    static let tarballFolder = "/opt/sluice"
+    static let tarballProgram = tarballFolder + "/bin/sluice"
+
     /// Tells this setup's installed files from those of another.
     let id: UInt32
     /// What clients connect to. Printed commands use the first.
@@ -53,6 +57,16 @@ struct SetupPlan: Codable {
     var hasNginx: Bool { !nginx.isEmpty }
     var cores: [Node] { nodes.filter { $0.role == .core } }
     var tag: String { String(id, radix: 16) }
+    /// Whether the core nodes' alarms cover nginx's certificate. That of a public CA is usually replaced by a job on
+    /// nginx's machine alone, which would leave the nodes with an old copy and a false alarm.
+    var watchesNginxCertificate: Bool { hasNginx && issuer != .publicAuthority }
+
+    /// The ports that clients connect to.
+    var publicPorts: [Int] { [ports.mqtts, ports.wss, ports.dashboard] + (allowsPlainMQTT ? [ports.mqtt] : []) }
+    /// The ports of a node that other machines connect to.
+    var nodePorts: [Int] {
+        hasNginx ? Array(ports.link...ports.nodeDashboard) : publicPorts + (isCluster ? [ports.link] : [])
+    }
 
     init(_ request: SetupRequest) throws {
         func port(_ port: SetupPort) -> Int { request.ports[port] ?? port.standard }
@@ -64,7 +78,8 @@ struct SetupPlan: Codable {
             mqtts: port(.mqtts), wss: port(.wss), dashboard: port(.dashboard), mqtt: port(.mqtt), link: port(.node))
         allowsPlainMQTT = request.allowsPlainMQTT
         hasService = !request.omitsService
-        program = try request.program ?? ThisMachine.program()
+        let copiesTarball = !request.omitsService && ThisMachine.hiddenTarball != nil
+        program = try request.program ?? (copiesTarball ? Self.tarballProgram : ThisMachine.program())
         if try add(request).isEmpty { nodes = [Node(number: 1, role: .single, host: SetupHost.loopback[0])] }
     }
 

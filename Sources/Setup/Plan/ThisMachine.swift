@@ -7,13 +7,24 @@ enum ThisMachine {
 
     /// The path by which this program is started: the tarball's launcher, an installation's link in `bin`, or the file.
     static func program() throws -> String {
-        if let launcher = getenv("_SLUICE_COMMAND"), launcher.pointee != 0 { return String(cString: launcher) }
+        if let launcher { return launcher }
         guard let file = resolved("/proc/self/exe") else {
             throw SetupError.usage("Cannot find this program's path without /proc. Name it with --program.")
         }
         let installed = "/lib/sluice/sluice"
         let link = file.dropLast(installed.count) + "/bin/sluice"
         return file.hasSuffix(installed) && resolved(String(link)) == file ? String(link) : file
+    }
+
+    /// The unpacked tarball from which this program runs, if a service cannot see it there.
+    static var hiddenTarball: String? {
+        let suffix = "/bin/sluice"
+        guard let launcher, launcher.hasSuffix(suffix), ServiceUnit.hides(launcher) else { return nil }
+        return String(launcher.dropLast(suffix.count))
+    }
+
+    private static var launcher: String? {
+        getenv("_SLUICE_COMMAND").flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
     }
 
     /// The absolute path without links; nil if there is no such file.

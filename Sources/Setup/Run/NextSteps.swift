@@ -7,33 +7,31 @@ struct NextSteps {
 
     private let plan: SetupPlan
     private let folder: SetupFolder
-    private let sudo = ThisMachine.isRoot ? "" : "sudo "
+    /// The commands are for the folder's owner, also after `sudo sluice init renew`.
+    private let sudo: String
 
     init(_ plan: SetupPlan, _ folder: SetupFolder) {
         self.plan = plan
         self.folder = folder
+        sudo = folder.belongsToRoot ? "" : "sudo "
     }
 
     static func day(_ seconds: Int64) -> Substring { Validity.text(ofSeconds: seconds).prefix(10) }
 
     func afterCreating(until end: Int64) -> [SetupReport.Step] {
-        [firewall, start(plan.nodes)] + (plan.hasNginx ? [startNginx] : []) + [
-            check, dashboard, connect, keep(until: end),
-        ]
+        let starts: [Step?] = [firewall, copyTarball, start(plan.nodes), plan.hasNginx ? startNginx : nil]
+        return starts.compactMap { $0 } + [check, dashboard, connect, keep(until: end)]
     }
 
     func afterAdding(_ nodes: [SetupPlan.Node]) -> [SetupReport.Step] {
         [firewall, start(nodes)] + (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [check]
     }
 
-    var afterRenewing: [SetupReport.Step] {
-        guard !plan.hasNginx else { return [reloadNginx("Give nginx the certificate.")] }
-        let commands = plan.nodes.flatMap { node in
-            plan.hasService ? install(node.label, on: node.host) : [sluice("ctl access reload", on: node)]
-        }
-        return [
-            Step(id: "reload", text: "Load the certificate. Clients stay connected." + copyHint, commands: commands)
-        ]
+    /// - Parameter watchers: the nodes whose copy of nginx's certificate has changed.
+    func afterRenewing(watchers: [SetupPlan.Node]) -> [SetupReport.Step] {
+        guard plan.hasNginx else { return [reload(plan.nodes, "Load the certificate. Clients stay connected.")] }
+        let copies = reload(watchers, "Then update the core nodes, whose alarm about the expiry uses a copy of it.")
+        return [reloadNginx("Give nginx the certificate.")] + (watchers.isEmpty ? [] : [copies])
     }
 
     // MARK: Steps
@@ -49,6 +47,29 @@ struct NextSteps {
         if plan.isCluster { lines.append("Between the nodes: \(ports.link)") }
         if plan.hasNginx { lines.append("From nginx to the nodes: \(ports.nodeMQTT) to \(ports.nodeDashboard)") }
         return Step(id: "firewall", text: lines.joined(separator: "\n"))
+    }
+
+    /// Only the tarball's own folders, since the setup may be beside them.
+    private var copyTarball: Step? {
+        guard let top = ThisMachine.hiddenTarball, plan.program == SetupPlan.tarballProgram,
+            access(plan.program, F_OK) != 0, plan.nodes.contains(where: { ThisMachine.has($0.host) })
+        else { return nil }
+        let target = SetupPlan.tarballFolder
+        let parts = ["bin", "lib", "share"].map { "\(top)/\($0)".shellWord }.joined(separator: " ")
+        let commands = [
+            "mkdir -p \(target)", "cp -R \(parts) \(target)", "chmod -R a+rX \(target)",
+            "ln -s \(plan.program) /usr/bin/sluice",
+        ]
+        return Step(
+            id: "program", text: "Copy Sluice to \(target), because the service sees no home or temporary folders.",
+            commands: commands.map { sudo + $0 })
+    }
+
+    private func reload(_ nodes: [SetupPlan.Node], _ text: String) -> Step {
+        let commands = nodes.flatMap { node in
+            plan.hasService ? install(node.label, on: node.host) : [sluice("ctl access reload", on: node)]
+        }
+        return Step(id: "reload", text: text + copyHint, commands: commands)
     }
 
     private func start(_ nodes: [SetupPlan.Node]) -> Step {
@@ -120,6 +141,9 @@ struct NextSteps {
             "Back up \(folder.path), and keep it secret: it has the passwords and \(hasAuthority ? "the CA's" : "the server's") key.",
             "The certificate expires on \(Self.day(end)). To renew it: sluice init renew\(place)\(files)",
         ]
+        if plan.hasNginx, !plan.watchesNginxCertificate {
+            lines.append("No node raises an alarm before then, since only nginx has it. Automate its renewal.")
+        }
         if plan.isCluster { lines.append("To add a node: sluice init add\(place) --core HOST, or --replicant HOST") }
         return Step(id: "keep", text: lines.joined(separator: "\n"))
     }
@@ -142,12 +166,13 @@ struct NextSteps {
 
     private var nginxInPlace: String { "nginx -p \((folder.absolutePath + "/nginx").shellWord) -c nginx.conf" }
 
-    /// The copy holds secrets, so it is removed afterwards.
+    /// The copy holds secrets, so it is removed afterwards. If a failed run has left one, `scp` would put the new folder
+    /// inside it, and the old files would be installed.
     private func install(_ name: String, on host: SetupHost) -> [String] {
         guard !ThisMachine.has(host) else { return ["\(sudo)sh \(word("\(name)/install.sh"))"] }
         let copy = "sluice-setup-\(name)"
         return [
-            "scp -rp \(word(name)) \("\(host.bracketed):\(copy)".shellWord)",
+            "ssh \(host) rm -rf \(copy) && scp -rp \(word(name)) \("\(host.bracketed):\(copy)".shellWord)",
             "ssh -t \(host) '\(sudo)sh \(copy)/install.sh && rm -r \(copy)'",
         ]
     }

@@ -77,6 +77,24 @@ struct SetupFiles {
         (plan.hasNginx ? ["nginx"] : nodes.map(\.label)).flatMap { Self.files(pair, "\($0)/tls/server") }
     }
 
+    /// A node raises alarms for all certificates of a chain, and a verifier ignores one that it does not need. So a copy of
+    /// nginx's after the node's own brings the alarm, and its expiry stops nothing on the node. [ADR-0058]
+    /// - Parameter pending: files that are about to be written to the folder.
+    func proxiedCertificates(of nodes: [SetupPlan.Node], pending: [SetupFile], in folder: SetupFolder) throws
+        -> [SetupFile]
+    {
+        guard plan.hasNginx else { return [] }
+        func read(_ path: String) throws -> [UInt8] {
+            try pending.first { $0.path == path }?.bytes ?? OpenSSL.read(folder[path])
+        }
+        let note = "# A copy of the certificate that clients see at nginx. To renew that, run: sluice init renew\n"
+        let copy = plan.watchesNginxCertificate ? Array(note.utf8) + (try read("nginx/tls/server.pem")) : []
+        return try nodes.filter { $0.role == .core }.map { node in
+            let own = try read("\(node.label)/tls/node.pem")
+            return SetupFile("\(node.label)/\(NodeConfigurationText.proxiedCertificates)", own + copy)
+        }
+    }
+
     /// Loads each node's configuration as the node would, from the bytes that are about to be written.
     static func validate(_ files: [SetupFile], of nodes: [SetupPlan.Node]) throws {
         let contents = Dictionary(files.map { ($0.path, $0.bytes) }) { first, _ in first }

@@ -43,6 +43,12 @@ final class SetupFolder {
 
     var absolutePath: String { path.hasPrefix("/") ? path : "\(ThisMachine.resolved(".") ?? ".")/\(path)" }
 
+    /// For a folder that does not exist yet, whether it will.
+    var belongsToRoot: Bool {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_uid == 0 : ThisMachine.isRoot
+    }
+
     subscript(file: String) -> String { "\(path)/\(file)" }
 
     /// - Throws: unless the path is free, or an empty folder.

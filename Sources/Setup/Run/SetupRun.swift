@@ -32,6 +32,7 @@ package enum SetupRun {
         for node in plan.nodes {
             files += try layout.node(node, membership: membership, firstUsers: node.role == .replicant ? nil : users)
         }
+        files += try layout.proxiedCertificates(of: plan.nodes, pending: files, in: folder)
         try SetupFiles.validate(files, of: plan.nodes)
 
         let report = SetupReport(
@@ -74,6 +75,7 @@ package enum SetupRun {
                 "Copy cluster.static.seeds and expected_cores from a new node's sluice.yaml to that of \(loneCore.label). "
                     + "Otherwise \(loneCore.label) would create a second cluster if it lost its disk.")
         }
+        files += try layout.proxiedCertificates(of: nodes, pending: files, in: folder)
         try SetupFiles.validate(files, of: nodes)
         let replaced = layout.nodeLists + [try layout.stored()]
         let previous = try folder.update(adding: files, replacing: replaced)
@@ -93,15 +95,18 @@ package enum SetupRun {
         let server = try serverCertificate(request, plan, folder)
         var warnings = server.warnings
         if server.issuer != plan.issuer { warnings.append("The certificate has another CA, which clients must trust.") }
+        let wasWatched = plan.watchesNginxCertificate
         plan.issuer = server.issuer
+        let watchers = wasWatched || plan.watchesNginxCertificate ? plan.cores : []
 
         let layout = SetupFiles(plan: plan)
-        let files = layout.server(server.pair, on: plan.nodes) + server.clientFiles + [try layout.stored()]
+        var files = layout.server(server.pair, on: plan.nodes) + server.clientFiles
+        files += try layout.proxiedCertificates(of: watchers, pending: files, in: folder) + [layout.stored()]
         let previous = try folder.update(adding: [], replacing: files)
         let names = plan.names.map(\.description).joined(separator: ", ")
         return SetupReport(
             "The new certificate is for \(names), until \(NextSteps.day(server.pair.end)). The replaced files are in \(previous).",
-            plan, folder, warnings: warnings, steps: NextSteps(plan, folder).afterRenewing
+            plan, folder, warnings: warnings, steps: NextSteps(plan, folder).afterRenewing(watchers: watchers)
         ).listing(files)
     }
 

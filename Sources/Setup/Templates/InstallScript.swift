@@ -12,6 +12,18 @@ enum InstallScript {
         # put OWNER MODE FILE TARGET: a different file that is there stays as TARGET.~1~.
         put() { cmp -s "$3" "$4" || install --backup=numbered -o "$1" -g "$1" -m "$2" "$3" "$4"; }
 
+        # check_firewall PORT...: a service starts behind closed ports too, so nothing else would tell.
+        check_firewall() {
+            if firewall-cmd --state >/dev/null 2>&1; then
+                remedy="firewall-cmd --permanent$(printf ' --add-port=%s/tcp' "$@") && firewall-cmd --reload"
+            elif LC_ALL=C ufw status 2>/dev/null | grep -qx 'Status: active'; then
+                remedy="ufw allow $(echo "$*" | tr ' ' ,)/tcp"
+            else
+                return 0
+            fi
+            printf 'Warning: a firewall is active. Unless these ports are open, run as root:\n  %s\n' "$remedy" >&2
+        }
+
         # start UNIT COMMAND...: starts the service, and waits until the command succeeds.
         start() {
             unit=$1
@@ -37,7 +49,8 @@ enum InstallScript {
             """#
         return #"""
             #!/bin/sh
-            # Installs \#(node.name) in /etc/sluice, and starts it as the service "sluice". Run again, it updates the certificates.
+            # Installs \#(node.name) in /etc/sluice, and starts it as the service "sluice".
+            # Run again, it updates the certificates. With a path, it also restarts the service with that program.
             #   sh install.sh [PATH OF SLUICE]
             \#(prelude)
             \#(plan.isCluster && node.host.address != nil ? addressCheck : "")
@@ -53,25 +66,35 @@ enum InstallScript {
                 for file in tls/*.key; do put sluice 600 "$file" "/etc/sluice/$file"; done
                 for file in tls/*.pem; do put root 644 "$file" "/etc/sluice/$file"; done
             }
-            if is_installed && systemctl is-active --quiet sluice; then
+            unit_file=/etc/systemd/system/sluice.service
+            if is_installed && [ -e $unit_file ] && [ $# = 0 ]; then
                 put_certificates
-                systemctl reload sluice
                 echo "The certificates are up to date. $config is unchanged."
+                # It may have been stopped for a backup or a restore.
+                systemctl is-active --quiet sluice ||
+                    fail "sluice is not running. See why: journalctl -u sluice. To start it: systemctl enable --now sluice"
+                systemctl reload sluice
                 exit
             fi
 
             program=\#(plan.program.shellWord)
-            service=$(cat sluice.service)
+            edits=
             if [ $# -gt 0 ]; then
                 program=$1
                 case $program in [!/]* | *[!A-Za-z0-9/._+-]*) fail "give an absolute path of letters, digits and /._+-" ;; esac
-                service=$(sed "s|^ExecStart=.* start --config|ExecStart=$program start --config|" sluice.service)
+                edits="s|^ExecStart=.* start --config|ExecStart=$program start --config|;"
             fi
-            advice="Install Sluice, for example in /opt/sluice, and run: sh $0 /opt/sluice/bin/sluice"
+            advice="Install Sluice, for example in \#(SetupPlan.tarballFolder), and run: sh $0 \#(SetupPlan.tarballProgram)"
             [ -x "$program" ] || fail "$program does not exist. $advice"
-            case $(readlink -f "$program") in
-            \#(ServiceUnit.hiddenFolders.map { $0 + "/*" }.joined(separator: " | "))) fail "the service cannot see $program. $advice" ;;
-            esac
+            real=$(readlink -f "$program")
+            for path in "$program" "$real"; do
+                case $path in
+                \#(ServiceUnit.hiddenFolders.map { $0 + "/*" }.joined(separator: " | "))) fail "the service cannot see $path. $advice" ;;
+                esac
+            done
+            # A tarball that was moved out of a home folder keeps its SELinux labels, with which systemd cannot run it.
+            libraries=${real%/bin/sluice}/lib/sluice
+            if [ -d "$libraries" ] && selinuxenabled 2>/dev/null; then restorecon -R "$real" "$libraries"; fi
 
             # While the package's service runs, its temporary user has the same name.
             systemctl stop sluice 2>/dev/null || true
@@ -80,18 +103,25 @@ enum InstallScript {
 
             install -d -m 755 /etc/sluice /etc/sluice/tls /etc/sluice/secrets /etc/sluice/rules
             put_certificates
-            for file in secrets/*; do put sluice 600 "$file" "/etc/sluice/$file"; done
-            printf '%s\n' "$service" >.unit
-            put root 644 .unit /etc/systemd/system/sluice.service
-            rm .unit
+            # As on CentOS 7 and Ubuntu 18.04. Without @system-service, the filter would refuse nearly every system call.
+            if [ "$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')" -lt 239 ]; then
+                edits="$edits /^SystemCall/d; s/^ProtectSystem=strict/ProtectSystem=full/"
+                install -d -o sluice -g sluice -m 700 /var/lib/sluice /var/log/sluice
+            fi
+            edited=$(mktemp)
+            trap 'rm "$edited"' EXIT
+            sed "$edits" sluice.service >"$edited"
+            put root 644 "$edited" $unit_file
             if is_installed; then
                 echo "$config is unchanged."
             else
                 [ ! -e /var/lib/sluice/users.json ] || echo "/var/lib/sluice has MQTT users already, so this setup adds none."
+                for file in secrets/*; do put sluice 600 "$file" "/etc/sluice/$file"; done
                 for file in rules/*; do [ ! -f "$file" ] || put root 644 "$file" "/etc/sluice/$file"; done
                 put root 644 sluice.yaml $config
             fi
             start sluice "$program" status --config $config
+            check_firewall \#(words(plan.nodePorts))
 
             """#
     }
@@ -155,10 +185,21 @@ enum InstallScript {
                 echo "The certificates and the lists of nodes are up to date. $folder/nginx.conf is unchanged."
             else
                 put root 644 "$stage/unit" /etc/systemd/system/sluice-nginx.service
+                # These also apply to the distribution's nginx, so they are left to the operator.
+                if selinuxenabled 2>/dev/null; then
+                    cat >&2 <<'TEXT'
+            Warning: SELinux keeps nginx from its ports and from the nodes, until you run as root:
+              setsebool -P httpd_can_network_connect=1 httpd_setrlimit=1
+              for p in \#(words(plan.publicPorts)); do semanage port -a -t http_port_t -p tcp $p || semanage port -m -t http_port_t -p tcp $p; done
+            TEXT
+                fi
                 # nginx writes this file when it has its ports.
                 start sluice-nginx test -s /run/sluice-nginx/nginx.pid
+                check_firewall \#(words(plan.publicPorts))
             fi
 
             """#
     }
+
+    private static func words(_ ports: [Int]) -> String { ports.map { "\($0)" }.joined(separator: " ") }
 }

@@ -3,6 +3,8 @@ struct NodeConfigurationText {
     /// The first MQTT users.
     static let device = "device-1"
     static let application = "app"
+    /// The dashboard's `certfile` on a core node behind nginx.
+    static let proxiedCertificates = "tls/node-and-nginx.pem"
 
     let plan: SetupPlan
     let node: SetupPlan.Node
@@ -108,6 +110,9 @@ struct NodeConfigurationText {
               # Login limits and the audit log use the address that nginx names.
               proxy_trusted_addresses: \(proxies)
             """
+        let tls =
+            plan.hasNginx && node.role == .core
+            ? "{certfile: \(Self.proxiedCertificates), keyfile: tls/node.key}" : identity
         let administrator = """
 
               # Creates the user "admin" while there is no administrator. Change its password in the dashboard.
@@ -119,7 +124,7 @@ struct NodeConfigurationText {
               listeners:
                 https:
                   bind: \(bind)
-                  ssl_options: \(identity)\(plan.hasNginx ? proxied : "")\(hasFirstUsers ? administrator : "")
+                  ssl_options: \(tls)\(plan.hasNginx ? proxied : "")\(hasFirstUsers ? administrator : "")
             """
     }
 

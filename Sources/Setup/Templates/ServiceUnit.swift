@@ -3,7 +3,9 @@ enum ServiceUnit {
     /// What `ProtectHome` and `PrivateTmp` hide from a node.
     static let hiddenFolders = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"]
 
-    /// `packaging/sluice.service` with another program and a permanent user. A test compares their settings.
+    static func hides(_ path: String) -> Bool { hiddenFolders.contains { path.hasPrefix($0 + "/") } }
+
+    /// `packaging/sluice.service` for any distribution, with a permanent user. A test compares their settings.
     static func node(_ plan: SetupPlan) -> String {
         let ports = plan.ports
         let hasLowPort = !plan.hasNginx && min(ports.mqtts, ports.wss, ports.dashboard, ports.mqtt) < 1024
@@ -24,10 +26,8 @@ enum ServiceUnit {
             Type=exec
             ExecStart=\(plan.program.systemdWord) start --config /etc/sluice/sluice.yaml
             ExecReload=/bin/kill -HUP $MAINPID
-            # install.sh creates this user, who owns the keys and secrets in /etc/sluice. Since it exists, systemd allocates
-            # no other; DynamicUser keeps the data in /var/lib/private/sluice, as the Debian package does.
+            # install.sh creates this user, who owns the keys and secrets in /etc/sluice.
             User=sluice
-            DynamicUser=yes
             StateDirectory=sluice
             StateDirectoryMode=0700
             ConfigurationDirectory=sluice
@@ -68,7 +68,8 @@ enum ServiceUnit {
             SystemCallFilter=~@privileged @resources
             # Threads that hash passwords lower their priority.
             SystemCallFilter=setpriority
-            SystemCallErrorNumber=EPERM
+            # An older systemd refuses the calls that it does not know. Only with this error does the C library use older ones.
+            SystemCallErrorNumber=ENOSYS
 
             [Install]
             WantedBy=multi-user.target

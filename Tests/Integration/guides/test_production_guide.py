@@ -68,6 +68,15 @@ def test_one_node(tmp_path, closing):
     wait_for(lambda: machines.run(fetch, code=None) == "200", what="the new certificate")
     assert machines.run("tail -n 1 /etc/sluice/sluice.yaml", server) == "# mine\n"
 
+    # A further run leaves a stopped node stopped, unless it is given a program. Neither reverts a changed secret.
+    secret = "/etc/sluice/secrets/admin.password"
+    machines.run(f"systemctl stop sluice && echo another-password-7 >{secret}", server)
+    assert "sluice is not running" in machines.run(install, server, code=1)
+    machines.run("ln -s /srv/sluice/bin/sluice /srv/other", server)
+    assert "sluice is running" in machines.run(f"{install} /srv/other", server)
+    assert "ExecStart=/srv/other start" in machines.run("cat /etc/systemd/system/sluice.service", server)
+    assert machines.run(f"cat {secret}", server) == "another-password-7\n"
+
 
 @needs_nginx
 def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
@@ -76,10 +85,21 @@ def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
     (tmp_path / "node.example.com.pid").symlink_to(f"{server}.pid")
     machines.run("sed -i '1i 127.0.1.1 node.example.com' /etc/hosts", server)
     report = create(machines, f"sluice init --name mqtt.example.com --core node.example.com --nginx {server}")
-    assert "Warning" not in follow(machines, report, "start", "nginx")
+    assert "Warning" not in follow(machines, report, "start")
+    machines.add_commands(selinuxenabled="true", ufw="echo Status: active")
+    printed = follow(machines, report, "nginx")
+    ports = [report["urls"][name].split(":")[2].split("/")[0] for name in ("mqtts", "wss", "dashboard")]
+    assert f"for p in {' '.join(ports)}; do semanage" in printed and f"ufw allow {','.join(ports)}/tcp" in printed
     check_connection(machines, report)
     assert machines.run("ls /run/home", server) == ""
-    assert "up to date" in follow(machines, json.loads(machines.run("sluice init renew --json")), "nginx")
+
+    # The copy of a failed run is still on the server.
+    machines.run(commands(report, "nginx")[0])
+    renewed = json.loads(machines.run("sluice init renew --json"))
+    assert follow(machines, renewed, "nginx", "reload").count("up to date") == 2
+    certificate = machines.run("cat sluice-setup/nginx/tls/server.pem")
+    for installed in ("sluice-nginx/tls/server.pem", "sluice/tls/node-and-nginx.pem"):
+        assert machines.run(f"cat /etc/{installed}", server).endswith(certificate)
     check_connection(machines, report)
 
 

@@ -87,16 +87,18 @@ def test_secrets_are_private_and_the_key_of_the_ca_goes_to_no_machine(tmp_path):
 def test_the_unit_is_that_of_the_package_with_its_own_program_and_user(tmp_path):
     program = tmp_path / "100% sluice"
     program.symlink_to(binary())
-    assert "The service cannot run" in init(tmp_path, f"{CORES} --nginx 10.0.0.1", _SLUICE_COMMAND=str(program)).stdout
+    init(tmp_path, f"{CORES} --nginx 10.0.0.1", _SLUICE_COMMAND=str(program))
     unit = tmp_path / "sluice-setup/n1/sluice.service"
-    expected = (ROOT / "packaging/sluice.service").read_text().replace("DynamicUser=", "User=sluice\nDynamicUser=")
+    expected = (ROOT / "packaging/sluice.service").read_text().replace("DynamicUser=yes", "User=sluice")
+    expected = expected.replace("=EPERM", "=ENOSYS")
     assert settings(unit.read_text()) == settings(expected.replace("/usr/bin/sluice", f'"{tmp_path}/100%% sluice"'))
     if shutil.which("systemd-analyze") and PROGRAM:
         units = [unit, tmp_path / "sluice-setup/nginx/sluice-nginx.service"]
         verified = subprocess.run(["systemd-analyze", "verify", *units], capture_output=True, text=True, timeout=60)
         assert verified.returncode == 0 and "sluice" not in verified.stderr, verified.stderr
 
-    init(tmp_path, "--name a.example --dashboard-port 443 --dir low")
+    printed = init(tmp_path, "--name a.example --dashboard-port 443 --dir low --program /home/me/sluice").stdout
+    assert "The service cannot run /home/me/sluice" in printed
     assert "AmbientCapabilities=CAP_NET_BIND_SERVICE" in settings((tmp_path / "low/sluice/sluice.service").read_text())
 
 
@@ -144,6 +146,17 @@ def test_a_certificate_of_a_public_ca_needs_no_root(company, tmp_path):
     files = f"--cert {company}/all.pem --key {company}/server.key"
     printed = init(tmp_path, f"--name a.plant.example {files}", SSL_CERT_FILE=str(company / "ca.pem")).stdout
     assert "--tls-use-os-certs" in printed and not (tmp_path / "sluice-setup/ca.pem").exists()
+
+
+def test_nodes_have_no_copy_of_the_public_certificate_of_nginx(company, tmp_path):
+    """Its renewal must need no more than nginx's machine."""
+    init(tmp_path, "--name a.plant.example --core 10.0.0.1 --nginx 10.0.0.5")
+    renew = f"renew --json --cert {company}/all.pem --key {company}/server.key"
+    for expected in (["nginx", "reload"], ["nginx"]):
+        report = json.loads(init(tmp_path, renew, SSL_CERT_FILE=str(company / "ca.pem")).stdout)
+        assert [step["id"] for step in report["steps"]] == expected
+        tls = tmp_path / "sluice-setup/n1/tls"
+        assert (tls / "node-and-nginx.pem").read_text() == (tls / "node.pem").read_text()
 
 
 @pytest.mark.parametrize(
@@ -217,7 +230,7 @@ def test_nothing_is_overwritten(tmp_path):
 def test_a_renewal_by_root_leaves_the_files_to_their_owner(tmp_path):
     init(tmp_path, "--name a.example")
     subprocess.run(["chown", "-R", "65534", tmp_path], check=True)
-    init(tmp_path, "renew")
+    assert "sudo sh sluice-setup/sluice/install.sh" in init(tmp_path, "renew").stdout
     assert {path.stat().st_uid for path in tmp_path.rglob("*")} == {65534}
 
 

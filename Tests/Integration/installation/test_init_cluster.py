@@ -1,6 +1,7 @@
 """A cluster behind nginx from the output of `sluice init` alone: its files unchanged, and its printed commands."""
 
 import base64
+import datetime
 import json
 import socket
 import ssl
@@ -8,6 +9,7 @@ import ssl
 import pytest
 
 from support import operations
+from support.certificates import Authority
 from support.init import DEVICE_ADDRESS, Site, commands
 from support.mqtt import Client, packet, text
 from support.nginx import PROGRAM, STREAM
@@ -92,6 +94,37 @@ def check_dashboard(site: Site) -> None:
     assert [site.request(f"/api/v5/{path}")[0] for path in ("clients", "prometheus/stats")] == [401, 401]
     large = {"topic": "large", "payload": base64.b64encode(bytes(900_000)).decode(), "payload_encoding": "base64"}
     assert site.request("/api/v5/publish", large, Authorization=site.login())[0] == 202
+
+
+def test_a_core_node_raises_the_alarm_for_the_certificate_of_nginx(tmp_path, closing):
+    authority = Authority(tmp_path)
+    authority.issue_until("soon", datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=5))
+    authority.issue_expired("old")
+    authority.issue("later")
+
+    def files(name: str) -> list[str]:
+        return ["--cert", f"{tmp_path}/{name}.pem", "--key", f"{tmp_path}/{name}.key", "--ca", f"{tmp_path}/ca.pem"]
+
+    def alarms() -> list[str]:
+        return [name for name in ask(site, "n1", "status")["alarms"] if name.startswith("certificate")]
+
+    site = closing(Site())
+    report = site.create("--core", "127.0.0.2", "--nginx", "127.0.0.1", *files("soon"))
+    site.start("n1", *commands(report, "start"))
+    site.wait(lambda: alarms() == ["certificate_expiring/dashboard"])
+    wait_until_serving(site, ["n1"])
+    [reload] = commands(site.init("renew", *files("later")), "reload")
+    site.run(reload)
+    site.wait(lambda: alarms() == [])
+
+    # nginx accepts a node whose copy has expired.
+    tls = site.folder / "n1/tls"
+    (tls / "node-and-nginx.pem").write_text((tls / "node.pem").read_text() + (tmp_path / "old.pem").read_text())
+    site.run(reload)
+    site.wait(lambda: alarms() == ["certificate_invalid/dashboard"])
+    site.start("nginx", *commands(report, "nginx"))
+    site.trust = lambda: ssl.create_default_context(cafile=tmp_path / "ca.pem")
+    site.wait(lambda: site.request("/")[0] == 200)
 
 
 def test_three_core_nodes_and_a_replicant_behind_nginx(closing):

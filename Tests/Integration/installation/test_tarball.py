@@ -1,6 +1,7 @@
 """The tarball on a host without libraries, as an unprivileged user, with the system calls of Linux 3.10."""
 
 import fcntl
+import json
 import os
 import re
 import socket
@@ -16,6 +17,8 @@ from support.broker import ROOT, binary, to_yaml
 from support.certificates import server_context
 from support.cluster import wait_for_nodes
 from support.dns import NameServer
+from support.init import commands, free_ports, port_options
+from support.machines import Machines
 from support.servers import FAST, rule_file, wait_for_alarm
 from support.sizes import SOAK, size
 from support.tls_logins import TLSLogins
@@ -152,9 +155,9 @@ def client_action(form, address):
     }[form]
 
 
-def start_clients(host, sluice, server, forms=CLIENTS):
+def start_clients(host, sluice, server):
     """A node with a row for an action of each form."""
-    servers = {form: server(form) for form in forms}
+    servers = {form: server(form) for form in CLIENTS}
     actions = [{form: FAST | client_action(form, f"127.0.0.1:{made.port}")} for form, made in servers.items()]
     rule = {"sql": 'SELECT id FROM "in/#"', "actions": actions}
     rules = {"out.yaml": to_yaml({"version": 1, "rules": {"out": rule}})}
@@ -182,11 +185,8 @@ def wait_for_logins(node, servers):
 )
 def test_every_client_names_missing_certificates_and_finds_them_later(host, sluice, server, certificates, bundle):
     add_foreign_files(host)
-    # An MQTT action reads its certificates when it is loaded.
-    with pytest.raises(AssertionError, match="mqtt:out~1: this host has no CA certificates"):
-        start_clients(host, sluice, server, ["mqtt"])
-    node, servers = start_clients(host, sluice, server, [form for form in CLIENTS if form != "mqtt"])
-    for kind in ["http:", "pgsql:", "mysql:", "redis:", "kafka"]:
+    node, servers = start_clients(host, sluice, server)
+    for kind in ["http:", "pgsql:", "mysql:", "redis:", "kafka", "mqtt:"]:
         wait_for_alarm(node, kind, "this host has no CA certificates", "install the package ca-certificates")
     assert not any(made.received for made in servers.values())
     host.copy(certificates / "ca.pem", bundle)
@@ -233,6 +233,30 @@ def test_a_cluster_forms_and_shares_a_retained_message(host, cluster):
     wait_for(lambda: "in/a" in nodes[0].ctl("retainer", "topics").stdout, what="the retained message")
     for node in reversed(nodes):
         node.terminate()
+
+
+def test_the_printed_commands_make_a_service_of_a_tarball_in_a_hidden_folder(unpacked, tmp_path, closing):
+    """On a server with the systemd, the SELinux and the firewall of CentOS 7, all of them stand-ins."""
+    server, top = "10.0.0.1", "/run/user/0/my sluice"
+    machines = closing(Machines(tmp_path, {"10.0.0.100": "operator", server: "mqtt.example.com"})).start()
+    machines.add_commands(selinuxenabled="true", restorecon='echo restorecon "$@"', firewall_cmd="true")
+    for command in [
+        "echo 219 >/run/systemd-version && mount -t tmpfs -o mode=755 none /opt && mkdir /run/upper /run/work",
+        "mount -t overlay none -o lowerdir=/usr/bin,upperdir=/run/upper,workdir=/run/work /usr/bin",
+        f"rm -f /usr/bin/sluice && mkdir -p '{top}' && mount --bind {unpacked} '{top}'",
+    ]:
+        machines.run(command, server)
+    ports = free_ports()
+    init = f"'{top}/bin/sluice' init --name mqtt.example.com --json {' '.join(port_options(ports))}"
+    report = json.loads(machines.run(init, server))
+    assert report["warnings"] == []
+    steps = commands(report, "program") + commands(report, "start")
+    printed = "".join(machines.run(f"umask 077 && {command}", server) for command in steps)
+    assert "restorecon -R /opt/sluice/bin/sluice /opt/sluice/lib/sluice\n" in printed
+    assert "sluice is running" in printed and f"firewall-cmd --permanent --add-port={ports['mqtts']}/tcp" in printed
+    unit = machines.run("grep -v '^#' /etc/systemd/system/sluice.service", server)
+    assert "ExecStart=/opt/sluice/bin/sluice start" in unit and "SystemCall" not in unit and "=strict" not in unit
+    machines.run("/usr/bin/sluice status", server)
 
 
 def test_a_copy_of_the_launcher_says_what_to_do(host, unpacked):

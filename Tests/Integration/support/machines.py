@@ -10,19 +10,28 @@ from .broker import binary, clean_environment
 
 PROGRAM = "/srv/sluice/bin/sluice"
 
-# It applies a unit's command, user, mask and folders, and none of its restrictions.
+# It applies a unit's command, user, mask and folders, and none of its restrictions. /run/systemd-version makes it an
+# old one, which creates no state folder.
 SYSTEMCTL = r"""#!/bin/sh
 set -eu
 for unit; do :; done
 setting() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit.service"; }
 case $1 in
+--version) echo "systemd $(cat /run/systemd-version 2>/dev/null || echo 252)" ;;
 daemon-reload) ;;
 is-active) test -f "/run/$unit.main" ;;
-stop) test ! -f "/run/$unit.main" ;;
+stop)
+    pid=$(cat "/run/$unit.main")
+    kill "$pid"
+    # Nothing reaps it.
+    while grep -qs '^State:.[^Z]' /proc/$pid/task/*/status; do sleep 0.05; done
+    rm "/run/$unit.main"
+    ;;
 reload) kill -HUP "$(cat "/run/$unit.main")" ;;
 enable)
     user=$(setting User) mask=$(setting UMask)
-    for folder in $(setting StateDirectory); do install -d -o "$user" -m 700 "/var/lib/$folder"; done
+    state=$(setting StateDirectory)
+    [ -z "$state" ] || [ -e /run/systemd-version ] || install -d -o "$user" -m 700 "/var/lib/$state"
     install -d -o "${user:=root}" "/run/$(setting RuntimeDirectory)"
     umask "${mask:-022}"
     cd /
@@ -36,8 +45,10 @@ esac
 JOURNALCTL = '#!/bin/sh\ncat "/run/$2.log"\n'
 SSH = """#!/bin/sh
 set -eu
-at=/proc/$(cat "$(dirname "$0")/../$2.pid")/ns
-exec nsenter --mount=$at/mnt --net=$at/net --pid=$at/pid_for_children sh -c "cd /run/home && $3"
+[ "$1" != -t ] || shift
+at=/proc/$(cat "$(dirname "$0")/../$1.pid")/ns
+shift
+exec nsenter --mount=$at/mnt --net=$at/net --pid=$at/pid_for_children sh -c "cd /run/home && $*"
 """
 SCP = """#!/bin/sh
 set -eu
@@ -70,9 +81,8 @@ class Machines:
         self.folder, self.hosts, self.holders = folder, hosts, []
         self.operator = next(iter(hosts))
         (folder / "bin").mkdir()
-        for name, text in {"systemctl": SYSTEMCTL, "journalctl": JOURNALCTL, "ssh": SSH, "scp": SCP}.items():
-            (folder / "bin" / name).write_text(text)
-            (folder / "bin" / name).chmod(0o755)
+        self.add_commands(systemctl=SYSTEMCTL, journalctl=JOURNALCTL, ssh=SSH, scp=SCP)
+        self.add_commands(selinuxenabled="false", firewall_cmd="false", ufw="false")
         self.environment = clean_environment(
             PATH=f"{folder}/bin:{Path(PROGRAM).parent}:/usr/sbin:/usr/bin:/sbin:/bin",
             HOSTS="\n".join(f"{address} {names}" for address, names in hosts.items()),
@@ -109,6 +119,13 @@ class Machines:
         )
         assert code is None or done.returncode == code, f"{command}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
+
+    def add_commands(self, **scripts: str) -> None:
+        """On all machines. An underscore in a name stands for a hyphen."""
+        for name, script in scripts.items():
+            path = self.folder / "bin" / name.replace("_", "-")
+            path.write_text(script if script.startswith("#!") else f"#!/bin/sh\n{script}\n")
+            path.chmod(0o755)
 
     def close(self) -> None:
         for holder in self.holders:
