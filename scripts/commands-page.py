@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints docs/reference/commands.md, made from a binary's command tree.
 
-    scripts/commands-page.py .build/release/sluice
+scripts/commands-page.py .build/release/sluice
 """
 
 import json
@@ -33,7 +33,7 @@ def children(command: Info) -> list[Info]:
 
 def arguments(command: Info) -> list[Info]:
     shown = [item for item in command.get("arguments", []) if item["shouldDisplay"]]
-    return [item for item in shown if item.get("valueName") not in ("help", "version")]
+    return [item for item in shown if label(item).split(", ")[-1] not in ("--help", "--version")]
 
 
 def words(command: Info) -> list[str]:

@@ -180,4 +180,5 @@ def test_the_command_reference_is_current():
     page = subprocess.check_output(
         [sys.executable, ROOT / "scripts/commands-page.py", binary()], text=True, timeout=120
     )
+    assert "--emqx-version" in page and "--help" not in page.split("## sluice import")[1]
     assert page == (ROOT / "docs/reference/commands.md").read_text(), "run `make commands-page`"
