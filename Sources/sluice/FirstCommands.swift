@@ -46,7 +46,7 @@ struct FirstCommands {
         if mechanisms.contains("password_based") {
             options.append("-u USER -P PASSWORD")
             let hasOwnUsers = login.authenticators.contains { $0.id == "password_based:built_in_database" }
-            if hasOwnUsers { placeholders.append("sluice ctl users add USER - creates a user") }
+            if hasOwnUsers { placeholders.append(#""sluice ctl users add USER -" creates a user"#) }
         } else if mechanisms.contains("jwt") {
             options.append(login.takesTokenAsUsername ? "-u TOKEN" : "-u USER -P TOKEN")
         } else if mechanisms.contains("client_certificate"), asksForCertificate {

@@ -34,7 +34,7 @@ struct TraceCommands: ParsableCommand {
                 + (trace.payloadDecoded.map(Self.line) ?? "")
             try node.print(
                 trace,
-                text: title + Text.table([["Time", "Node", "Stage", "Subject", "Outcome"]] + rows)
+                text: title + Text.table([["Time", "Node", "Stage", "Subject", "Outcome"]] + rows, last: .text)
                     + notes.lines { "Note: \(ShortForm.naming($0).escaped)" })
             guard trace.missingNodes.isEmpty else { throw ExitCode(1) }
         }

@@ -166,9 +166,13 @@ enum Text {
     }
 
     /// Aligned columns of escaped cells, below the titles in the first row.
-    static func table(_ rows: [[String]]) -> String {
+    /// - Parameter last: the role of the last column on a terminal.
+    static func table(_ rows: [[String]], last: Cell.Role = .main) -> String {
         guard Terminal.isForPeople(), rows.count > 1 else { return TextTable(fitting: rows).lines(rows) }
-        return TerminalTable(rows.dropFirst().map { zip(rows[0], $0).map { Cell($0, $1) } }).text
+        let cells = rows.dropFirst().map { row in
+            zip(rows[0], row).map { Cell($0, $1, $0 == rows[0].last ? last : .main) }
+        }
+        return TerminalTable(cells).text
     }
 
     /// A count in a line that scripts read, which has the singular only on a terminal.

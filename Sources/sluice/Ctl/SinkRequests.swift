@@ -58,7 +58,7 @@ struct SinkRequests: NodeCommand {
                 $0.detail,
             ]
         }
-        return Text.table([["Time", "Node", "Outcome", "Status", "Attempts", "Message", "Detail"]] + rows)
+        return Text.table([["Time", "Node", "Outcome", "Status", "Attempts", "Message", "Detail"]] + rows, last: .text)
     }
 
     private func note(_ recording: PastRequests.Recording) -> String? {
