@@ -59,9 +59,11 @@ struct InstallationSurvey {
         let isWebSocket = options.kind == .ws || options.kind == .wss
         let trusted = options.proxyMode != .off || isWebSocket ? options.trustedAddresses.map(\.description) : []
         let hasRemoteProxy = trusted.contains { !$0.hasPrefix("127.") && $0 != "::1/128" }
+        // With `auto`, other machines can also connect directly, unless it is on loopback.
+        let needsProxy = options.proxyMode == .on || options.proxyMode == .auto && options.bind.isLoopback
         return DoctorFacts.Listener(
             id: options.id, address: options.bind.description, isLoopback: options.bind.isLoopback,
-            isEncrypted: options.tls != nil, isBehindProxy: options.proxyMode == .on || isWebSocket && hasRemoteProxy,
+            isEncrypted: options.tls != nil, isBehindProxy: needsProxy || isWebSocket && hasRemoteProxy,
             trustsAllProxies: trusted.contains { $0.hasSuffix("/0") },
             requiresCertificate: options.tls?.failsWithoutPeerCertificate == true, login: login.state,
             reason: login.reason,

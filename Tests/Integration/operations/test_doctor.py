@@ -3,6 +3,7 @@
 import datetime
 import os
 import pty
+import re
 import shutil
 import socket
 import subprocess
@@ -84,6 +85,32 @@ def test_the_demo_is_healthy_and_never_when_it_cannot_be_asked(sluice, client):
     assert only(report, "port_in_use")["subject"] == "listeners.tcp.default.bind"
     assert [report["checks"][area] for area in ("rules", "disk", "actions")] == ["passed", "passed", "unknown"]
     assert tree(node.data) == before
+
+
+def test_the_reference_lists_exactly_the_codes():
+    def words(pattern, path):
+        return set(re.findall(pattern, (ROOT / path).read_text(), re.MULTILINE))
+
+    checks = [path for path in ROOT.glob("Sources/sluice/Doctor/Checks/*.swift") if path.stem != "AlarmChecks"]
+    used = set().union(*(words(r'"([a-z]+(?:_[a-z]+)+)"', path) for path in checks))
+    reasons = words(r'^    case \w+ = "(\w+)"', "Sources/Control/Health/Verdicts/HealthReason.swift")
+    alarm_kinds = words(r'^    \["(\w+)"', "Dashboard/core/alarms.js")
+    table = (ROOT / "docs/reference/doctor.md").read_text().split("| `check` | `code` |")[1]
+    listed = set(re.findall(r"`(\w+)`", "".join(re.findall(r"^\| .*? \| (.*) \|$", table, re.MULTILINE))))
+    assert "node_stopped" in listed and listed == used - reasons - alarm_kinds
+
+
+def test_no_finding_is_hidden_by_a_namesake_or_an_optional_proxy(sluice, client):
+    config = {"mqtt": {"max_mqueue_len": 1}, "listeners": {"tcp": {"default": {"proxy_protocol": "auto"}}}}
+    node = sluice(config, {"a.yaml": 'version: 1\nrules:\n  pump: {sql: SELECT int(payload) AS n FROM "t"}\n'})
+    pump = client(node, "pump", clean=False)
+    pump.subscribe("t", qos=1)
+    pump.disconnect()
+    wait_for(lambda: not node.ask("clients show", "pump")["connected"])
+    client(node).publish_all("t", [b"x"] * 12, qos=1)
+    wait_for(lambda: {"rule_failing/pump", "session_dropping/pump"} <= set(alarms(node)))
+    found = set(codes(examine(node))) - {"file_limit_low"}
+    assert found == {"listener_open", "session_dropping", "statement_failing"}
 
 
 def test_the_files_show_why_a_node_would_not_start(sluice):

@@ -196,7 +196,7 @@ def test_dead_letters_remain_a_warning_when_the_receiver_works_again(node, recei
     text = (node.rules_folder / "a.yaml").read_text()
     node.write_rules("a.yaml", text.replace("max_bytes: 7MB", "max_bytes: 9MB"))
     report = wait_until(node, lambda report: {"dead_letters", "paused"} <= set(codes(report)))
-    assert only(report, "dead_letters")["remedy"].endswith("sluice ctl dlq show --sink 'http:refusing'")
+    assert only(report, "dead_letters")["remedy"].endswith("sluice ctl dlq show --action 'http:refusing'")
     assert "resume 'http:down'" in only(report, "paused")["remedy"]
 
 

@@ -9,14 +9,15 @@ enum AlarmChecks {
     private static let warnings: Set = [
         "certificate_expiring", "rules_drift", "payloads_invalid", "session_dropping", "sessions_dropping",
         "dead_letters_dropped", "archive_disk_low", "archive_copies", "archive_upload", "action_removed",
-        "rule_removed",
-        "source_session_lost", "session_log_lagging", "rows_unaffected", "replies_failed", "redis_replication",
-        "malformed_row", "settings_not_in_force", "rule_failing", "rows_lost",
+        "rule_removed", "source_session_lost", "session_log_lagging", "rows_unaffected", "replies_failed",
+        "redis_replication", "malformed_row", "settings_not_in_force", "rule_failing", "rows_lost",
     ]
 
     /// For the alarms whose message has no next step.
     private static let remedies = [
         "rules_not_loaded": "Correct the files, and the node loads them by itself: sluice rules check FOLDER",
+        "rule_state_unavailable": "Check the quorum and the nodes' versions: sluice ctl cluster status",
+        "archive_maintenance": "Check the space and the permissions in the data directory's folder archive.",
         "settings_not_in_force": "Compare the node's configuration file with: sluice ctl conf shared",
         "disk_full": "Free or add space, but delete nothing in the data directory.",
         "storage_failed": "Check the disk and the log output, and then restart the node.",
@@ -72,7 +73,8 @@ enum AlarmChecks {
             (.disk, ["disk_", "storage_", "archive_disk_"]), (.configuration, ["settings_"]),
             (.listeners, ["listener_", "auth", "malformed_"]),
             (.nodes, ["node_", "cluster_", "session_log_", "sessions_un", "sessions_not"]),
-            (.actions, ["action", "row", "dead_", "destination_", "publishers_", "replies_", "source_", "archive_"]),
+            (.actions, ["action", "row", "dead_", "destination_", "publishers_", "replies_"]),
+            (.actions, ["source_", "archive_", "redis_"]),
         ]
         return prefixes.first { $0.1.contains(where: code.hasPrefix) }?.0 ?? .alarms
     }

@@ -122,10 +122,12 @@ enum ClusterChecks {
                 case .diskFailed: "Check its disk and its log output, and then restart it."
                 default: advice ?? "Run on that node: \(status)"
                 }
+            // A drain closes the listeners, but is not the cause of any trouble in the cluster.
+            let ofCluster = state == .draining ? [] : ["cluster_advice", "cluster_excluded", "cluster_no_quorum"]
             return Finding(
                 isPlanned ? .warning : .problem, .nodes, "node_not_ready", on: [node],
                 "The node is not ready: \(activity.problems.joined(separator: "; ")).", next: own
-            ).explaining(["cluster_advice", "cluster_excluded", "cluster_no_quorum", "stopped"])
+            ).explaining(ofCluster + ["stopped"])
         }
     }
 

@@ -9,16 +9,19 @@ enum DiagnosticChecks {
     }
 
     private static func finding(_ diagnostic: DoctorFacts.Diagnostic, _ facts: DoctorFacts) -> Finding {
-        let (area, prefix): (Area, String) =
-            diagnostic.origin == .rules ? (.rules, "rules") : (.configuration, "config")
+        let area: Area = diagnostic.origin == .rules ? .rules : .configuration
+        let codes =
+            area == .rules
+            ? (invalid: "rules_invalid", warning: "rules_warning", unknown: "rules_not_checked")
+            : (invalid: "config_invalid", warning: "config_warning", unknown: "config_not_checked")
         let text = [diagnostic.place, diagnostic.code, diagnostic.message].compactMap { $0 }.joined(separator: ": ")
         let subject = diagnostic.place ?? diagnostic.message
         func finding(_ severity: Finding.Severity, _ code: String, _ message: String, next: String) -> Finding {
-            Finding(severity, area, "\(prefix)_\(code)", about: subject, on: [facts.node], message, next: next)
+            Finding(severity, area, code, about: subject, on: [facts.node], message, next: next)
         }
         let command = diagnostic.origin == .rules ? "sluice rules check FOLDER" : "sluice config show"
         guard diagnostic.isError else {
-            return finding(.warning, "warning", text, next: diagnostic.hint ?? "Correct it, and run: \(command)")
+            return finding(.warning, codes.warning, text, next: diagnostic.hint ?? "Correct it, and run: \(command)")
         }
         // What the broken part names could not be read.
         let hidden: [Area] =
@@ -27,14 +30,14 @@ enum DiagnosticChecks {
             : diagnostic.origin == .rules ? [.secrets, .certificates, .disk] : []
         guard !diagnostic.isUncertain else {
             return finding(
-                .unknown, "not_checked", text + ". The node's own process may have it.",
+                .unknown, codes.unknown, text + ". The node's own process may have it.",
                 next: "Run sluice doctor as the node's user and with its variables, or while the node is running."
             ).preventing(hidden + [area])
         }
         let effect = facts.activity == nil ? "" : "The node would not start again. "
         let hint = diagnostic.hint.map { $0.hasSuffix("?") ? $0 + " " : $0 + ". " } ?? "Correct it. "
-        return finding(.problem, "invalid", effect + text, next: hint + "Then run sluice doctor again.").preventing(
-            hidden)
+        return finding(.problem, codes.invalid, effect + text, next: hint + "Then run sluice doctor again.")
+            .preventing(hidden)
     }
 
     private static func pendingRestart(_ facts: DoctorFacts) -> [Finding] {

@@ -23,7 +23,8 @@ struct Finding: Encodable {
 
     var severity: Severity
     var check: Area
-    /// Stable. A health verdict's is its reason, and an alarm's is its name without the subject.
+    /// Stable. A health verdict's is its reason, an alarm's is its name without the subject, and
+    /// `docs/reference/doctor.md` lists the others.
     var code: String
     /// A listener, rule, action, file or the like.
     var subject: String?
@@ -33,7 +34,7 @@ struct Finding: Encodable {
     var remedy: String
     /// What could not be checked because of it.
     var unchecked: [Area] = []
-    /// Its consequences, which are not reported again: `code`, `code:subject`, or `*:subject`.
+    /// Its consequences, which are not reported again: `code`, `code:subject`, or for all of its area `*:subject`.
     var explains: [String] = []
 
     private enum CodingKeys: CodingKey { case severity, check, code, subject, nodes, message, remedy, unchecked }
@@ -66,8 +67,10 @@ struct Finding: Encodable {
 
     /// Whether another finding is the same cause or follows from it, on the nodes that they share.
     func covers(_ other: Finding) -> Bool {
-        code == other.code && subject == other.subject || explains.contains(other.code)
-            || other.subject.map { explains.contains("\(other.code):\($0)") || explains.contains("*:\($0)") } == true
+        if code == other.code && subject == other.subject || explains.contains(other.code) { return true }
+        guard let name = other.subject else { return false }
+        // A rule may have the name of a client or an archive.
+        return explains.contains("\(other.code):\(name)") || check == other.check && explains.contains("*:\(name)")
     }
 }
 

@@ -50,7 +50,7 @@ enum VerdictChecks {
         return Finding(
             .warning, entry.area, "dead_letters", about: entry.id,
             "\(entry.kind.rawValue.capitalised) \(ShortForm.naming(entry.id)) has \(count.counting("dead letter")).",
-            next: "Read them, and replay them once the cause is fixed: sluice ctl dlq show --sink \(sink.asShellWord)"
+            next: "Read them, and replay them once the cause is fixed: sluice ctl dlq show --action \(sink.asShellWord)"
         ).explaining(["rows_lost:\(entry.id)"])
     }
 
