@@ -268,6 +268,7 @@ interface Preview {
   requests: HTTPRequest[];
   published: { topic: string; payload: string; format?: string; qos: number; retain: boolean }[];
   lines: { action: string; path: string; text: string }[];
+  warnings: { action?: string; code: string; message: string }[];
   unrendered: { action: string; reason: string }[];
   yaml: string;
 }

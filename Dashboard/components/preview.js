@@ -28,10 +28,10 @@ export function whyNoRow({ reason, message }) {
 }
 
 /**
- * Why the input or an action has no result. The form shows the problems of the definition, beside their fields.
+ * Why the input or an action has no result, or a wrong one. The form shows the problems of the definition, beside their fields.
  * @param {Preview} preview
  */
-export function previewProblems({ problems, unrendered }) {
+export function previewProblems({ problems, unrendered, warnings }) {
   const ofInput = problems.flatMap((problem) => /^context: (.*)/s.exec(problem)?.[1] ?? []);
   return [
     [...new Set(ofInput)].map((problem) =>
@@ -40,6 +40,9 @@ export function previewProblems({ problems, unrendered }) {
     ofInput.length < problems.length
       ? notice("neutral", t("The preview leaves out settings that are incomplete or invalid."))
       : unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
+    warnings.map(({ action, code, message }) =>
+      notice("warning", nodeMessage(code, action ? `${displayName(action)}: ${message}` : message)),
+    ),
   ];
 }
 

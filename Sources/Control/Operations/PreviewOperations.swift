@@ -57,11 +57,20 @@ package enum PreviewOperations {
         package var reason: String
     }
 
+    package struct Warning: ControlMessage {
+        /// Set if the action is defined outside the draft.
+        package var action: String?
+        package var code: String
+        package var message: String
+    }
+
     package struct Preview: ControlMessage {
         /// About the SQL.
         package var diagnostics: [Diagnostic] = []
         /// Errors in the rest of the definition, or in the context.
         package var problems: [String] = []
+        /// Placeholders that the rule's rows cannot fill, whatever the input.
+        package var warnings: [Warning] = []
         /// One JSON text per row.
         package var rows: [String] = []
         /// For each row, the milliseconds since the first event.

@@ -40,6 +40,11 @@ struct DraftPreview {
         let shown = Self.masked(document)
         restoreSecrets()
         let (statement, draft) = document.kind == .rule ? try compileRule() : compileWebhook()
+        result.warnings = (draft?.unknownFields ?? []).prefix(RulePreview.maxItems).map { action, problem in
+            PreviewOperations.Warning(
+                action: action, code: problem.code.text,
+                message: problem.message + (problem.hint.map { "; \($0)" } ?? ""))
+        }
         let validations = rules.definitions.validations
         let checked = statement?.checked(by: validations)
         let preview = checked.flatMap { evaluate($0, draft) }

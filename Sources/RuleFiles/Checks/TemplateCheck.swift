@@ -18,12 +18,17 @@ enum TemplateCheck {
                 check.syntax = own
                 check.readRepublish(use.node)
             case .action(let id):
-                guard let action = actions[id] else { continue }
-                check.syntax = action.syntax
-                for case let node? in action.sinkType.templateNodes(action.configuration) { check.read(node) }
-                if let reply = action.reply { check.readReply(reply) }
+                if let action = actions[id] { check.readAction(action) }
             }
         }
+        return check.problems
+    }
+
+    /// Those of one action that was not loaded with the rule.
+    static func problems(of action: ActionDefinition, usedBy rule: RuleDefinition) -> [ConfigProblem] {
+        guard let outputs = rule.outputs else { return [] }
+        var check = Check(outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), syntax: action.syntax)
+        check.readAction(action)
         return check.problems
     }
 }
@@ -69,6 +74,12 @@ private struct Check {
         }
     }
 
+    mutating func readAction(_ action: ActionDefinition) {
+        syntax = action.syntax
+        for case let node? in action.sinkType.templateNodes(action.configuration) { read(node) }
+        if let reply = action.reply { readReply(reply) }
+    }
+
     mutating func readRepublish(_ node: YAMLNode) {
         guard let arguments = node["args"] ?? node["republish"], let entries = arguments.entries else { return }
         // What the event's own properties are copied by is no placeholder of the row.
@@ -83,7 +94,7 @@ private struct Check {
     }
 
     /// Its templates have the response besides the row.
-    mutating func readReply(_ reply: ConfigValues) {
+    private mutating func readReply(_ reply: ConfigValues) {
         let column = ReplyFields.responseColumn
         var check = Check(
             outputs: outputs.union([column]), members: members.merging([column: ReplyFields.responseMembers]) { $1 },

@@ -53,6 +53,15 @@ def test_actions_are_rendered_and_nothing_is_stored(node):
     assert node.api.error("GET", "rules/r")[0] == 404 and not (node.data / "files").exists()
 
 
+def test_a_placeholder_that_no_row_can_fill_is_a_warning(node):
+    actions = ["http:alerts", {"function": "republish", "args": {"topic": "out/${topic}", "payload": "x"}}]
+    own, named = preview(node, sql='SELECT * FROM "$events/client_connected"', actions=actions)["warnings"]
+    assert (own.get("action"), own["code"]) == (None, "TPL001") and own["message"].startswith("${topic} is not")
+    assert named["action"] == "http:alerts" and named["message"].startswith("${n} is not")
+    assert preview(node, sql='SELECT *, 1 AS n FROM "t"', actions=actions)["warnings"] == []
+    assert preview(node, sql='SELECT * FROM "t"', actions=actions[1:])["warnings"] == []
+
+
 def test_an_action_of_the_api_is_rendered(node):
     node.api.post("connectors", {"type": "http", "name": "c", "url": URL, "headers": {"x-api-key": SECRET}}, status=201)
     node.api.post("actions", {"type": "http", "name": "a", "connector": "c", "parameters": {"path": "/a"}}, status=201)
