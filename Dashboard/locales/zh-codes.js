@@ -168,7 +168,7 @@ const HEALTH_REASONS = {
   health_rows_unaffected: "许多记录已投递，但没有影响表中的任何行。",
   health_rows_blocked: "部分记录或目标地址持续失败，其他记录正常。",
   health_retrying: "有记录正在等待重试。如果持续如此，请检查接收方。",
-  health_falling_behind: "有记录排队超过一分钟。请放宽限制，或改为批量发送。",
+  health_falling_behind: "有记录排队超过一分钟。请加快接收端，或检查 order（默认同一客户端的记录逐条发送）、rate_limit 和 batch.max_messages。",
   health_paused: "已被管理员暂停，记录会继续排队。",
   health_backlog_unknown: "无法统计排队的记录或死信。请检查核心节点及其磁盘。",
   health_cannot_listen: "无法打开监听端口。请释放该地址，节点每秒都会重试。",

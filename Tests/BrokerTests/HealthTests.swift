@@ -105,6 +105,16 @@ struct HealthTests {
         #expect(!ClusterSummary.adviceOnSessionLog(downCores: []).contains("recover"))
     }
 
+    @Test(arguments: [("order", "order: none"), ("rate_limit", "Raise rate_limit"), ("receiver", "batch.max_messages")])
+    func `an action that lags names the key to change`(limiter: String, advice: String) {
+        var facts = ActionFacts()
+        facts.laggingBy = limiter
+        facts.requestMs = 4002
+        let health = Health.ofAction("http:a", ClusterFacts(["n1": facts]))
+        #expect(health.reason == "falling_behind" && health.message.hasSuffix("request took 4002 ms."))
+        #expect(health.next?.contains(advice) == true)
+    }
+
     @Test func `a paused action fails once it drops rows`() {
         var facts = ActionFacts()
         facts.isPaused = true

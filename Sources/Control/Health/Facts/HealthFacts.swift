@@ -113,7 +113,9 @@ extension ActionFacts {
         isHalfFull = sink.isHalfFull
         queued = SinkBacklog([sink]).rows
         isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0
-        if sink.oldestAge ?? .zero > Self.maxLag { laggingBy = sink.limiter?.rawValue }
+        guard sink.oldestAge ?? .zero > Self.maxLag else { return }
+        laggingBy = sink.limiter?.rawValue
+        requestMs = sink.deliveries?.attempts.first { $0.verdict == .delivered }.map { $0.timings.total / 1000 }
     }
 }
 

@@ -1,3 +1,5 @@
+import RowQueue
+
 /// What one node knows about an action.
 package struct ActionFacts: ControlMessage {
     /// What commands call it, if that is not its id.
@@ -24,6 +26,8 @@ package struct ActionFacts: ControlMessage {
     package var isRetrying = false
     /// What has kept the oldest row queued for longer than ``maxLag``.
     package var laggingBy: String?
+    /// How long its latest successful request took; only while it lags.
+    package var requestMs: Int?
     /// False while nobody counts the replicated rows, or the dead letters cannot be read.
     package var isBacklogKnown = true
     package var deadLetters = 0
@@ -101,11 +105,28 @@ private struct ActionVerdict {
                 .retrying, "Rows are waiting for a retry" + (node.lastError.map { ": \($0)." } ?? "."),
                 next: "If this lasts, check the receiver: \(show)")
         }
-        return node.laggingBy.map {
-            Health(
-                .fallingBehind, "Rows have been queued for more than a minute; the limit is: \($0).",
-                next: "Raise that limit, or send batches: \(show)")
-        }
+        return lag(node)
+    }
+
+    private func lag(_ node: ActionFacts) -> Health? {
+        guard let limiter = node.laggingBy else { return nil }
+        let batch = "send several rows per request with batch.max_messages, if the receiver accepts batches"
+        let (cause, next): (String, String) =
+            switch QueueHealth.Limiter(rawValue: limiter) {
+            case .order:
+                (
+                    "rows with the same order key, by default one client's rows, are sent one request at a time",
+                    "Speed up the receiver, set order: none if the order does not matter, or \(batch)"
+                )
+            case .rateLimit: ("the action has reached its rate_limit", "Raise rate_limit, or \(batch)")
+            case .breaker: ("requests have failed, so only probes are sent", "Fix the receiver")
+            case .pause: ("the action is paused", "Resume it")
+            case .receiver, nil: ("the receiver does not keep up", "Speed up the receiver, or \(batch)")
+            }
+        let duration = node.requestMs.map { " The latest successful request took \($0) ms." } ?? ""
+        return Health(
+            .fallingBehind, "Rows have been queued for more than a minute: \(cause).\(duration)",
+            next: "\(next): \(show)")
     }
 
     private func fullBuffer(_ node: ActionFacts) -> Health? {
