@@ -85,7 +85,12 @@ struct Ctl: ParsableCommand {
         else {
             return words + rest + unread
         }
-        guard let fallback = command.configuration.defaultSubcommand else { throw unknown(words[0]) }
+        guard let fallback = command.configuration.defaultSubcommand else {
+            let group = words.joined(separator: " ")
+            let members = command.configuration.subcommands.filter { $0.configuration.shouldDisplay }
+            let names = members.map { $0._commandName }.joined(separator: ", ")
+            throw ControlError(.invalid, "\"\(group)\" needs a subcommand: \(names)\nNext: sluice ctl \(group) --help")
+        }
         return words + [fallback._commandName] + rest
     }
 

@@ -148,7 +148,19 @@ struct SinkCommands: ParsableCommand {
 }
 
 extension SinkRecord {
-    private var words: [String] { [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags }
+    /// Those that version 0.3 has in a line's `status`, where nothing separates them.
+    private static let statusFlags: Set<String> = [
+        "losing rows", "losing rows to dead letters", "holding publishers", "stuck row", "failing destination",
+    ]
+
+    private var modes: [String] { (paused ? ["paused"] : []) + (draining ? ["draining"] : []) }
+
+    /// Without the connection's state unless that is the problem: an unused action has none, and a receiver that refuses
+    /// rows is reachable.
+    private var shortProblems: [String] {
+        let isDown = status == "stopped" || status == "disconnected" && !flags.contains("refusing rows")
+        return (isDown ? [status] : []) + modes + flags
+    }
 
     fileprivate func row(as id: String) -> [Cell] {
         [
@@ -156,18 +168,21 @@ extension SinkRecord {
             Cell("Queued", count: clusterQueued), Cell("Delivered", count: metrics["success"]),
             Cell("Failed", count: metrics["failed"]), Cell("Dropped", count: metrics["dropped"]),
             Cell("Unaffected", count: metrics["unaffected"].flatMap { $0 > 0 ? $0 : nil }, .minor),
-            Cell("Sender", senderField?.value, .minor), Cell("Status", words.joined(separator: ", "), .text),
+            Cell("Sender", senderField?.value, .minor), Cell("Problems", shortProblems.joined(separator: ", "), .text),
         ]
     }
 
     fileprivate func line(as id: String) -> String {
+        let words = [status] + modes + flags.filter(Self.statusFlags.contains)
+        let codes = flags.map { $0.replacing(" ", with: "_") }.joined(separator: " ")
+        let problems = flags.isEmpty ? "" : ", problems=\(codes)"
         let counters =
             ["queuing=\(clusterQueued - (metrics["inflight"] ?? 0))"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + ["unaffected", "inflight"].compactMap { name in metrics[name].flatMap { $0 > 0 ? "\(name)=\($0)" : nil } }
             + (senderField.map { ["\($0.name)=\($0.value)"] } ?? [])
         return
-            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", ")), health=\(health.word)}"
+            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))\(problems), health=\(health.word)}"
     }
 
     private var senderField: (name: String, value: String)? {

@@ -88,6 +88,11 @@ def test_actions_is_another_name_for_sinks(node):
     assert 'did you mean "actions list"' in node.ctl("action", "list", check=False).stderr
 
 
+def test_a_group_without_a_subcommand_lists_them(node):
+    result = node.ctl("actions", check=False)
+    assert result.returncode == 2 and '"actions" needs a subcommand: list, show, ' in result.stderr
+
+
 def test_an_alarm_is_deactivated_by_the_name_in_its_table(node):
     wait_for(lambda: node.ask("alarms activated"), 20)
     shown = on_terminal(node, "alarms", "activated")

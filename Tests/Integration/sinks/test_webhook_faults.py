@@ -11,6 +11,7 @@ from support.api import serve
 from support.broker import free_port
 from support.certificates import server_context
 from support.cluster import alarms, cores
+from support.terminal import on_terminal
 from support.waiting import wait_for
 
 QUICK = {"initial": "5ms", "max": "20ms"}
@@ -195,6 +196,11 @@ def test_a_run_of_refusals_raises_an_alarm_until_a_success(sluice, client, fault
     assert "refusing rows" not in node.ask("sinks show", "r")["flags"]
     publish(publisher, "r", [1])
     message = alarm_message(node, "rows_refused:http:r~1")
+    line = node.ctl("actions", "list").stdout
+    fields = dict(field.split("=", 1) for field in line.strip().removesuffix("}").split(", "))
+    assert "refusing_rows" in fields["problems"].split() and "refusing" not in fields["status"]
+    table = on_terminal(node, "actions", "list")
+    assert "refusing rows" in table and "connect" not in table
     assert "HTTP status 400" in message and "dlq replay" in message
     publish(publisher, "r", [0])
     wait_for(lambda: "rows_refused:http:r~1" not in alarms(node))
