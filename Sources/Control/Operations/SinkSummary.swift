@@ -125,7 +125,7 @@ extension SinkSummary {
         let reason: String? =
             switch running?.state {
             case .disconnected(let reason): reason
-            case nil: sink.isEnabled ? "the sink could not start" : "the action is disabled"
+            case nil: sink.isEnabled ? "the action could not start" : "the action is disabled"
             default: nil
             }
         self.init(

@@ -51,7 +51,7 @@ final class StandaloneRules: RuleSource {
             do throws(SinkFailure) {
                 (report.changes, report.heldBack) = try install(sources, loaded, filesMayFail: false)
                 report.isActive = true
-            } catch { report.sinkFailure = "a sink could not be started: \(error.reason)" }
+            } catch { report.sinkFailure = "an action could not be started: \(error.reason)" }
         }
         report.generation = installer.generation
         if report.isActive { status.succeed() } else { status.fail(report) }

@@ -234,7 +234,7 @@ package final class SinkRuntime: Sendable {
             if let lost = handle.control.lostRows { return (handle.name, lost) }
             let lost = handle.control.health.memoryRows
             logger.error(
-                "The sink did not stop in time; its rows in memory are lost.",
+                "The action did not stop in time; its rows in memory are lost.",
                 metadata: ["sink.name": "\(handle.id)", "sink.lost": "\(lost)"])
             return (handle.name, lost)
         }

@@ -71,7 +71,7 @@ package struct LossMonitor {
             metadata["sink.reason"] = reason.map { "\($0)" }
             logger.warning(message, metadata: metadata)
         }
-        warn(unreported.queueFull, reason, "The sink's buffer is full; rows were dropped and are lost.")
+        warn(unreported.queueFull, reason, "The action's buffer is full; rows were dropped and are lost.")
         warn(unreported.keptExpired, reason, "Rows are older than the buffer's max_age and are dead letters.")
         warn(
             unreported.expired - unreported.keptExpired, reason,
@@ -102,14 +102,14 @@ package struct LossMonitor {
     private mutating func updateHold(_ reason: String?, _ now: Int64, _ logger: Logger) {
         if holdProblem != nil, heldSince == 0, now >= lastHeldAt + Self.holdDelay {
             holdProblem = nil
-            logger.notice("The sink's buffer has space again; its publishers are resumed.")
+            logger.notice("The action's buffer has space again; its publishers are resumed.")
         } else if holdProblem == nil, heldSince != 0, now >= heldSince + Self.holdDelay {
             holdProblem = QueueHealth.Problem(
                 kind: "publishers_held", flag: "holding publishers",
                 message: "the buffer is full: its publishers are paused until space is available"
                     + (reason.map { " (\($0))" } ?? ""))
             logger.warning(
-                "The sink's buffer is full; its publishers are paused until space is available, and their pings are not answered.",
+                "The action's buffer is full; its publishers are paused until space is available, and their pings are not answered.",
                 metadata: reason.map { ["sink.reason": "\($0)"] } ?? [:])
         }
     }

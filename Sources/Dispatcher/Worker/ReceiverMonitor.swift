@@ -95,7 +95,7 @@ struct ReceiverMonitor {
     private mutating func pause(_ reason: String, _ logger: Logger) {
         if faultPause != reason {
             logger.warning(
-                "The sink is disconnected and paused until the cause is repaired; its rows are queued.",
+                "The action is disconnected and paused until the cause is repaired; its rows are queued.",
                 metadata: ["sink.reason": "\(reason)"])
         }
         faultPause = reason
@@ -105,9 +105,9 @@ struct ReceiverMonitor {
     mutating func set(_ state: QueueHealth.Connection, _ logger: Logger) {
         guard state != connection else { return }
         if let reason = state.reason, connection.reason == nil {
-            logger.warning("The sink is disconnected; its rows are queued.", metadata: ["sink.reason": "\(reason)"])
+            logger.warning("The action is disconnected; its rows are queued.", metadata: ["sink.reason": "\(reason)"])
         } else if state == .connected, connection.reason != nil {
-            logger.notice("The sink is connected again.")
+            logger.notice("The action is connected again.")
         }
         connection = state
     }

@@ -165,7 +165,7 @@ struct WorkerReporter {
         }
         guard lost > 0 else { return }
         logger.error(
-            "Rows in memory were not delivered before the sink stopped, and are lost.",
+            "Rows in memory were not delivered before the action stopped, and are lost.",
             metadata: ["sink.lost": "\(lost)", "sink.reason": "\(lastFailure ?? "timeout")"])
     }
 }

@@ -56,7 +56,7 @@ enum MetricHelp {
         "session_log.has_leader": "1 if a leader of the session log serves this node",
         "session_log.is_leader": "1 if this node leads the session log",
         "session_log.failed": "1 if the session store or its Raft log has failed on this node",
-        "session_log.voters": "Cores that vote in the session log",
+        "session_log.voters": "Core nodes that vote in the session log",
         "session_log.unconfirmed_bytes": "Bytes that this node sent to the session log and that are not committed yet",
         "session_log.applied_entries": "Entries of the session log in this node's store",
         "session_log.lag_entries": "Committed entries of the session log that this node's store lacks",

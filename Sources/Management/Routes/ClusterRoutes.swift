@@ -24,7 +24,8 @@ enum ClusterRoutes {
                 name: status.name ?? "", nodes: (status.runningNodes + status.stoppedNodes).sorted(),
                 answering: request.plane.nodeName)
         },
-        .get("/cluster/topology", "List the running cores, each with all running replicants") { request -> [Core] in
+        .get("/cluster/topology", "List the running core nodes, each with all running replicants") {
+            request -> [Core] in
             let status = try request.run(ClusterOperations.status, Empty())
             let replicants = (status.nodes ?? []).filter { $0.alive && $0.role == "replicant" }.map(\.node)
             return status.runningNodes.filter { !replicants.contains($0) }.map {

@@ -115,7 +115,7 @@ struct ArchiveTry {
             "\(Text.count(summary.rows, "row")), \(summary.failed) failed, \(Text.count(summary.badLines, "bad line")); "
         text += "\(summary.perSecond) messages/s"
         if rule.hasAlarm {
-            text += "\nthe alarm would have fired \(summary.fired == 1 ? "once" : "\(summary.fired) times")"
+            text += "\nthe alert would have fired \(summary.fired == 1 ? "once" : "\(summary.fired) times")"
         }
         if summary.gaps > 0 {
             let gaps = summary.gaps == 1 ? "a gap" : "\(summary.gaps) gaps"

@@ -18,7 +18,7 @@ extension Rules {
                 summary goes to standard error.
 
                 With --rules, the argument may be the id of a rule in those files. It then runs with its state and \
-                filters: `sluice rules try too-hot --rules rules --from data/archive/flow` shows how often an alarm \
+                filters: `sluice rules try too-hot --rules rules --from data/archive/flow` shows how often an alert \
                 would have fired.
 
                 With --rules, a payload in JSON or YAML is encoded in its topic's declared format; {hex: "a0"} gives \

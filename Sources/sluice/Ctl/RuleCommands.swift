@@ -74,11 +74,11 @@ struct RuleCommands: ParsableCommand {
     }
 
     struct State: NodeCommand {
-        static let configuration = command("state", "Show a stateful rule's keys, open windows and firing alarms.")
+        static let configuration = command("state", "Show a stateful rule's keys, open windows and firing alerts.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id.") var id: String
         @Option(help: "Show only this key: a plain string, or a JSON array of several values.") var key: String?
-        @Option(help: "How many keys to list; firing alarms come first.") var limit = 20
+        @Option(help: "How many keys to list; firing alerts come first.") var limit = 20
 
         func run(on node: NodeSession) throws {
             try node.show(RuleStateOperations.show, .init(id: id, key: key, limit: limit)) { $0.details(of: key) }
@@ -87,7 +87,7 @@ struct RuleCommands: ParsableCommand {
 
     struct Forget: NodeCommand {
         static let configuration = command(
-            "forget", "Make a stateful rule forget a key: its alarm is resolved, and its windows give their rows.")
+            "forget", "Make a stateful rule forget a key: its alert is resolved, and its windows give their rows.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id.") var id: String
         @Argument(help: "The key, as rules state shows it. Exits with 4 if the rule does not have it.") var key: String

@@ -201,7 +201,7 @@ def test_a_refused_change_leaves_what_waits_for_its_action(sluice, client, fault
     refused = faulty_receiver()
     others = "".join(webhook_rule(f"other{n}", "o", refused.url) + "---" for n in range(100))
     broker.write_rules("both.yaml", webhook_rule("hook", "h/#", refused.url) + "---" + others + wrong)
-    broker.wait_for_output("a sink could not be started", deadline=10)
+    broker.wait_for_output("an action could not be started", deadline=10)
     receiver.start()
     broker.write_rules("both.yaml", webhook_rule("hook", "h/#", receiver.url))
     wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")

@@ -80,7 +80,7 @@ def test_an_archive_counts_alarms_and_gaps_by_each_key_s_duration(tmp_path):
         return run(tmp_path, {"r": rule}, "try", "r", "--rules", "rules", "--from", "a.jsonl").stderr
 
     steady = summary([2, 4, 6, 8])
-    assert "4 rows" in steady and "would have fired once" in steady and "gap" not in steady
+    assert "4 rows" in steady and "alert would have fired once" in steady and "gap" not in steady
     assert "in a gap of the archive" in summary([1, 8])
 
 
