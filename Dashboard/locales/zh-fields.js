@@ -243,7 +243,8 @@ export default {
     ["Payload", "文本，或会转为 JSON 的映射或列表。"],
   "payload: Fields of a JSON or typed payload, at any depth.":
     ["Payload 字段", "JSON 或已声明格式的 Payload 中任意层级的字段。"],
-  "payload: Template; empty is the whole row.": ["Payload", "模板；留空表示整条记录。"],
+  "payload: Template; `${.}` is the whole row, as is `''` in a file. If unset, only the column `payload` is sent.":
+    ["Payload", "模板；`${.}` 表示整条记录，文件中的 `''` 也是如此。不填则只发送 `payload` 列。"],
   "payload_encoding: How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; decoded writes the value that it stands for.":
     ["Payload 编码", "Payload 在 JSON 中的编码方式；auto 对非 UTF-8 的 Payload 使用 base64 并加以标记；decoded 写入解码后的值。"],
   "pool_size: Maximum HTTP/1.1 connections per action, over all senders of its replicated rows.":

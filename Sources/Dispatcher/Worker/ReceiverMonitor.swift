@@ -140,7 +140,7 @@ struct ReceiverMonitor {
 
     private static func problem(stuck: [Delivery], _ sink: String) -> QueueHealth.Problem? {
         guard let first = stuck.first else { return nil }
-        let more = stuck.count > 1 ? " and \(stuck.count - 1) more keep" : " keeps"
+        let rows = stuck.count > 1 ? "\(stuck.count) rows keep" : "a row keeps"
         let effect =
             switch first.history.wait {
             case .failure, .declined: " while others are delivered, and later rows of the same order key wait"
@@ -150,7 +150,7 @@ struct ReceiverMonitor {
         return QueueHealth.Problem(
             kind: "row_stuck", flag: "stuck row",
             message:
-                "the row with the webhook-id \(first.batch.id.text)\(more) failing (\(reason(of: first)))\(effect); "
+                "\(rows) failing (\(reason(of: first)); webhook-id \(first.batch.id.text))\(effect); "
                 + "fix the receiver, or run sluice ctl actions skip '\(sink)'")
     }
 

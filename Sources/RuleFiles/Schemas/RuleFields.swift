@@ -110,7 +110,8 @@ enum RepublishFields {
     static let topic = Field(
         "topic", .nonEmptyString, .required, hotReload: true, doc: "Template over the selected row.")
     static let payload = Field(
-        "payload", .string, default: "${payload}", hotReload: true, doc: "Template; empty is the whole row."
+        "payload", .string, default: "${payload}", hotReload: true,
+        doc: "Template; `${.}` is the whole row, as is `''` in a file. If unset, only the column `payload` is sent."
     ).with(.prominent, .multiline)
     static let qos = Field(
         "qos", .republishedQoS, default: .template("${qos}"), hotReload: true, doc: "0 when missing."
