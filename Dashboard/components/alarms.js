@@ -1,4 +1,4 @@
-import { classify } from "../core/alarms.js";
+import { ACTION_KINDS, classify } from "../core/alarms.js";
 import { h } from "../core/dom.js";
 import { duration, timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
@@ -12,8 +12,7 @@ import { nodeMessage } from "./states.js";
  * @param {string} subject
  */
 export function subjectOf(kind, subject) {
-  const ofRows = ["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed", "redis_replication"];
-  if (["action", "publishers_held", "destination_failing", ...ofRows].includes(kind)) return sinkLink(subject);
+  if (ACTION_KINDS.includes(kind)) return sinkLink(subject);
   if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
   if (kind.startsWith("source_")) return h("a", { href: href("sources", subject) }, subject);
   if (kind === "payloads_invalid") return payloadCheckLink(subject);
@@ -23,8 +22,9 @@ export function subjectOf(kind, subject) {
 /**
  * @param {Alarm[]} raised one alarm, on the nodes that have raised it
  * @param {Child} [control]
+ * @param {string[]} others the titles of further alarms of its subject
  */
-export function alarmItem(raised, control) {
+export function alarmItem(raised, control, others = []) {
   const [{ name, message, activated, duration: lasted }] = raised;
   const { kind, subject, tone, title } = classify(name);
   const since = Math.min(...raised.map((alarm) => Date.parse(alarm.activate_at)));
@@ -38,6 +38,7 @@ export function alarmItem(raised, control) {
       {},
       h("div", { class: "row" }, h("strong", {}, title), subjectOf(kind, subject)),
       h("p", {}, nodeMessage(kind, withDisplayNames(message))),
+      others.length > 0 && h("p", {}, t("Also: {alarms}", { alarms: others.join(t(", ")) })),
       h(
         "small",
         { class: "muted" },

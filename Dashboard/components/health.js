@@ -2,6 +2,7 @@
 
 import { h } from "../core/dom.js";
 import { meaningOf, t } from "../core/i18n.js";
+import { sorted } from "../core/sorting.js";
 import { select } from "./form.js";
 import { withDisplayNames } from "./links.js";
 import { badge, nodeMessage, notice } from "./states.js";
@@ -74,6 +75,16 @@ export function byHealth() {
  */
 export function healthRank({ health }) {
   return Object.keys(healthStates()).indexOf(health.state);
+}
+
+/**
+ * For the `order` of a `listTable`. The rows without a problem stay in place when their traffic begins.
+ * @template {{ health: Health }} Row
+ * @param {Row[]} rows
+ * @param {(row: Row) => string} nameOf
+ */
+export function problemsFirst(rows, nameOf) {
+  return sorted(sorted(rows, nameOf), (row) => (needsAttention(row.health) ? healthRank(row) : null));
 }
 
 /** For the `filterBar` of a list that the node filters. */

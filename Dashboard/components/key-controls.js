@@ -1,32 +1,19 @@
 // The control for each kind of declared key, and how its text becomes a value.
 
+import { listText, mappingText, parseList, parseMapping } from "../core/collections.js";
 import { indentJSON } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { input, passwordInput, select, textArea } from "./form.js";
 
-/** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
+/**
+ * @typedef {object} Codec
+ * @property {(value: any) => string} read
+ * @property {(text: string) => unknown} write
+ * @property {(text: string) => string} [problem] why the text cannot be saved; empty if it can
+ */
 
-const lines = (/** @type {string} */ text) =>
-  text
-    .split("\n")
-    .map((line) => line.trim())
-    .filter(Boolean);
 const asJSON = (/** @type {unknown} */ value) =>
   typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
-
-/**
- * An item of a list is one line. One that a line cannot hold as it is becomes a JSON string.
- * @param {unknown} item
- */
-function lineOf(item) {
-  const text = String(item);
-  return !text || /^[\s"]|\s$|[\n\r]/.test(text) ? JSON.stringify(text) : text;
-}
-
-/** @param {string} line */
-function itemOf(line) {
-  return /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u.test(line) ? JSON.parse(line) : line;
-}
 
 /** @type {Record<string, Codec>} by a key's kind */
 export const CODECS = {
@@ -35,23 +22,17 @@ export const CODECS = {
   choice: { read: String, write: String },
   number: { read: String, write: (text) => (/^-?\d{1,15}(\.\d+)?$/.test(text.trim()) ? Number(text) : text.trim()) },
   boolean: { read: String, write: (text) => text && text === "true" },
+  // A malformed text is kept as it is, for the draft.
   list: {
-    read: (items) => [items].flat().map(lineOf).join("\n"),
-    write: (text) => text.trim() && lines(text).map(itemOf),
+    read: (items) => listText([items].flat()),
+    write: (text) => text.trim() && (parseList(text) ?? text),
+    problem: (text) => (parseList(text) ? "" : t("Write one item per line, or a flat list such as [a, b].")),
   },
   map: {
-    read: (map) =>
-      Object.entries(map)
-        .map(([name, value]) => `${name}: ${value}`)
-        .join("\n"),
-    write: (text) =>
-      text.trim() &&
-      Object.fromEntries(
-        lines(text).map((line) => {
-          const [name, ...value] = line.split(":");
-          return [name.trim(), value.join(":").trim()];
-        }),
-      ),
+    read: (map) => (typeof map === "object" ? mappingText(map) : String(map)),
+    write: (text) => text.trim() && (parseMapping(text) ?? text),
+    problem: (text) =>
+      parseMapping(text) ? "" : t("Write one name: value per line, or a flat JSON object, with each name once."),
   },
   // As a mapping, a body's values are escaped and keep their types.
   any: {
@@ -101,7 +82,7 @@ export function controlFor(key, value) {
   if (secret) return [secretInput(attributes), CODECS.verbatim];
   if (key.prefix && String(value ?? key.prefix).startsWith(key.prefix)) return prefixedInput(key.prefix);
   const rows = multiline ? 4 : 2;
-  if (kind === "list") return [textArea("", { rows, placeholder: t("One per line") }), CODECS.list];
+  if (kind === "list") return [textArea("", { rows }), CODECS.list];
   if (kind === "map") return [textArea("", { rows: 2, placeholder: t("name: value, one per line") }), CODECS.map];
   if (kind === "any" || kind === "group" || (value && typeof value === "object"))
     return [textArea("", { rows: 2 }), CODECS.any];

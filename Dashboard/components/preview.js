@@ -73,6 +73,8 @@ export function previewView(preview) {
         ]),
       ),
     previewProblems(preview),
+    /(?:\b|\\n)undefined\b/.test(JSON.stringify([requests, published, lines])) &&
+      notice("warning", t("The output contains “undefined”, which a placeholder gives if the row lacks its column.")),
     requests.map((request) => part(t("Request"), requestView(request))),
     published.map(({ topic, qos, payload, format }) =>
       part(

@@ -24,7 +24,10 @@ const CHINESE = { ...RULE_FIELDS, ...ACCESS_FIELDS };
 export function bound(control, definition, path, codec = CODECS.text) {
   const value = read(definition, path);
   if (value != null) control.value = codec.read(value);
-  control.oninput = () => write(definition, path, codec.write(control.value));
+  control.oninput = () => {
+    control.setCustomValidity(codec.problem?.(control.value) ?? "");
+    write(definition, path, codec.write(control.value));
+  };
   control.dataset.path = path.join(".");
   return control;
 }
@@ -56,6 +59,7 @@ function textsOf(key, name) {
     hint: [
       key.required && h("strong", {}, t("Required."), " "),
       h("span", { lang: title ? null : "en" }, parts),
+      key.kind === "list" && [" ", t("One item per line, or a list such as [a, b].")],
       key.prefix && [" ", t("{prefix} is a folder in the node's data directory.", { prefix: key.prefix })],
     ],
   };
@@ -122,7 +126,11 @@ function section(keys, definition, place) {
       const chosen = read(definition, locate(definition, parent, { name: only.key })) ?? only.default;
       return chosen == null || only.values.includes(String(chosen).toLowerCase());
     };
-    const store = (/** @type {boolean} */ isOn) => write(definition, path, isOn ? codec.write(control.value) : "");
+    const store = (/** @type {boolean} */ isOn) => {
+      // The problem of a hidden control must not prevent saving.
+      control.disabled = !isOn;
+      write(definition, path, isOn ? codec.write(control.value) : "");
+    };
     place.updates.push(followChoice(element, applies, value != null, store));
   }
   return [

@@ -179,12 +179,13 @@ export function pageOf(page, rows) {
  * @param {Column<Row>[]} options.columns
  * @param {() => Child} options.empty
  * @param {import("./state-filter.js").States<Row>} [options.states]
+ * @param {(rows: Row[]) => Row[]} [options.order] the list's own, which also decides between equal values of a column
  */
-export function listTable(page, { label, load, columns, empty, states }) {
+export function listTable(page, { label, load, columns, empty, states, order = (rows) => rows }) {
   /** @param {Row[] | Listing<Row>} answer */
   const view = (answer) => {
     const { data, meta } = Array.isArray(answer) ? { data: answer, meta: null } : answer;
-    const shown = pageOf(page, inOrder(page, states ? inChosenState(page, data, states) : data, columns));
+    const shown = pageOf(page, inOrder(page, order(states ? inChosenState(page, data, states) : data), columns));
     const none = () => (data.length ? h("p", { class: "padded muted" }, t("None is in this state.")) : empty());
     return [
       h(

@@ -2,6 +2,12 @@
 
 import { t } from "./i18n.js";
 
+/** The kinds whose subject is an action. */
+export const ACTION_KINDS = [
+  ...["action", "publishers_held", "destination_failing", "redis_replication"],
+  ...["rows_lost", "rows_refused", "rows_unaffected", "row_stuck", "replies_failed"],
+];
+
 /** @returns {[kind: string, tone: Tone, title: string][]} */
 function kinds() {
   return [
@@ -77,4 +83,21 @@ export function alarmGroups(alarms) {
   return [...new Set(alarms.map(({ name }) => name))]
     .map((name) => ({ ...classify(name), name, raised: alarms.filter((alarm) => alarm.name === name) }))
     .sort((one, other) => one.rank - other.rank);
+}
+
+/**
+ * One fault of an action raises several alarms, so the worst stands for them all.
+ * @param {ReturnType<typeof alarmGroups>} groups the worst first
+ * @returns {{ raised: Alarm[], others: string[] }[]} with the titles of the others
+ */
+export function foldedByAction(groups) {
+  /** @type {Map<string, { raised: Alarm[], others: string[] }>} */
+  const folded = new Map();
+  for (const { kind, subject, name, title, raised } of groups) {
+    const key = ACTION_KINDS.includes(kind) ? `action:${subject}` : name;
+    const worst = folded.get(key);
+    if (worst) worst.others.push(title);
+    else folded.set(key, { raised, others: [] });
+  }
+  return [...folded.values()];
 }

@@ -24,7 +24,7 @@ const ALARMS = {
   node_unfit: "该节点的磁盘、连接或时钟有故障，或其数据已落后。只要其他节点能提供服务，它就不接受客户端。请排除故障。",
   publishers_held: "动作的缓冲区已满，且设置了 on_full: block，发布者已被暂停。请恢复接收方，或调大缓冲区。",
   revocation_list_invalid: "证书吊销列表已过期或尚未生效，其覆盖的客户端会被拒绝。请换用最新的列表。",
-  row_stuck: "有记录反复失败，并阻塞了顺序在其后的记录。请修复接收方，或运行 sluice ctl actions skip 跳过它。",
+  row_stuck: "有记录反复失败，并阻塞了顺序在其后的记录。请修复接收方，或在动作页面跳过卡住的记录。",
   replies_failed: "Webhook 的响应未能作为回复发布。请查看告警中的原因，并检查动作的 reply 设置和访问规则。",
   rows_lost: "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。",
   rows_not_replicated: "本应复制的记录目前只保存在此节点上。请启动缺失的核心节点，并保留此节点的数据目录。",
@@ -54,7 +54,7 @@ const ALARMS = {
 
 const DIAGNOSTICS = {
   SQL001: "此处出现了意外的内容。",
-  SQL002: "无效的字符。",
+  SQL002: "无效的字符。含中文的名称要加英文双引号，如 \"温度\"；字符串则加单引号。",
   SQL003: "字符串没有结束。",
   SQL004: "不是有效的 SQL 语句。",
   SQL005: "表达式嵌套过深或过长。",
@@ -166,7 +166,7 @@ const HEALTH_REASONS = {
   health_rows_lost: "最近有部分记录未能投递。请查看失败的请求和死信。",
   health_replies_failing: "最近有回复未能发布。请查看动作的回复计数和最近一次错误。",
   health_rows_unaffected: "许多记录已投递，但没有影响表中的任何行。",
-  health_rows_blocked: "部分记录或目标地址持续失败，其他记录正常。",
+  health_rows_blocked: "部分记录或目标地址持续失败，顺序在其后的记录被阻塞。请修复接收方，或跳过卡住的记录。",
   health_retrying: "有记录正在等待重试。如果持续如此，请检查接收方。",
   health_falling_behind: "有记录排队超过一分钟。请加快接收端，或检查 order（默认同一客户端的记录逐条发送）、rate_limit 和 batch.max_messages。",
   health_paused: "已被管理员暂停，记录会继续排队。",

@@ -10,7 +10,7 @@ import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
 import { enableSwitch } from "../components/changes.js";
 import { filterBar, searchInput, select } from "../components/form.js";
-import { byHealth, healthRank } from "../components/health.js";
+import { byHealth, healthRank, problemsFirst } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { failureCount, originLabel, ruleLink } from "../components/links.js";
@@ -68,6 +68,7 @@ export async function render(page) {
     label: t("Actions"),
     columns,
     states: byHealth(),
+    order: (sinks) => problemsFirst(sinks, (sink) => sink.name),
     load: (signal) => {
       const [type, search] = ["type", "search"].map((name) => page.query.get(name));
       return get("sinks", { type, search, limit: MAX_ITEMS }, signal);

@@ -1,6 +1,6 @@
 // The cluster at a glance.
 
-import { alarmGroups } from "../core/alarms.js";
+import { alarmGroups, foldedByAction } from "../core/alarms.js";
 import { get, session } from "../core/api.js";
 import { h, patch, replace } from "../core/dom.js";
 import { duration, number } from "../core/format.js";
@@ -67,7 +67,8 @@ function figures({ connections, rates, queued, oldest_age_ms: age, dead_letters:
 /** @param {Alarm[]} alarms */
 function alarmCard(alarms) {
   const groups = alarmGroups(alarms);
-  const label = groups.length > MAX_ALARMS ? t("All {n} alarms", { n: groups.length }) : t("Ended alarms");
+  const shown = foldedByAction(groups).slice(0, MAX_ALARMS);
+  const label = groups.length > shown.length ? t("All {n} alarms", { n: groups.length }) : t("Ended alarms");
   return (
     groups.length > 0 &&
     card(
@@ -76,7 +77,7 @@ function alarmCard(alarms) {
       h(
         "ul",
         { class: "alarms" },
-        groups.slice(0, MAX_ALARMS).map(({ raised }) => alarmItem(raised)),
+        shown.map(({ raised, others }) => alarmItem(raised, null, others)),
       ),
     )
   );

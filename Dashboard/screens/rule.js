@@ -30,8 +30,12 @@ import { reviewOf } from "./rule/review.js";
 import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
 import { stateCard } from "./rule/state.js";
 
-/** @param {Sample | null} sample */
-function firstStatement(sample) {
+/**
+ * @param {Sample | null} sample
+ * @param {string | null} topic the URL's
+ */
+function firstStatement(sample, topic) {
+  if (!sample && topic) return `SELECT *\nFROM ${JSON.stringify(topic)}`;
   if (!sample) return 'SELECT\n  clientid,\n  payload.temp AS temp\nFROM "demo/+/temperature"\nWHERE payload.temp > 40';
   const isMessage = sample.event_type === "message.publish";
   const from = isMessage ? sample.topic : `$events/${String(sample.event_type).replace(".", "_")}`;
@@ -47,7 +51,8 @@ function firstStatement(sample) {
 async function linkedSample(query, signal) {
   const [id, topic] = [query.get("message"), query.get("topic")];
   if (id) return archivedSample(id, signal);
-  if (!topic) return null;
+  // For a source, the input is its event's example.
+  if (!topic || topic.startsWith("$bridges/")) return null;
   return handover.sample?.topic === topic ? handover.sample : { event_type: "message.publish", topic };
 }
 
@@ -116,7 +121,7 @@ export async function render({ root, id, query, signal }) {
   if (rule && rule.kind !== "rule") return reopen(href("actions", rule.id, { tab: "settings" }));
   const given = linked ?? (rule && session.isAdministrator ? await recentSample(rule.sql, signal) : null);
   const isEditable = !stored?.origin;
-  const { metadata, ...written } = stored?.definition ?? { sql: firstStatement(given) };
+  const { metadata, ...written } = stored?.definition ?? { sql: firstStatement(given, query.get("topic")) };
   /** @type {Definition} */
   const saved = {
     ...written,
@@ -131,6 +136,7 @@ export async function render({ root, id, query, signal }) {
     completions(prefix, editor.value(), events, functions, sample.value()),
   );
   const update = () => {
+    if (!given && definition.sql !== editor.value()) sample.follow();
     definition.sql = editor.value();
     draft.keep();
     problems.recheck();

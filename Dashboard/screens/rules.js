@@ -10,7 +10,7 @@ import { href } from "../core/router.js";
 import { enableSwitch } from "../components/changes.js";
 import { shareBar } from "../components/chart.js";
 import { button, filterBar, searchInput } from "../components/form.js";
-import { byHealth, healthBadge, healthRank } from "../components/health.js";
+import { byHealth, healthBadge, healthRank, problemsFirst } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { displayName, failureCount, originLabel, ruleURL, sinkLink, topicList } from "../components/links.js";
@@ -79,6 +79,7 @@ export function render(page) {
     label: t("Rules"),
     columns: columns(refresh),
     states: byHealth(),
+    order: (rules) => problemsFirst(rules, (rule) => rule.id),
     load: (signal) => get("rules", { search: page.query.get("search"), metrics: true, limit: MAX_ITEMS }, signal),
     empty: () =>
       page.query.has("search")

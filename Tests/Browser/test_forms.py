@@ -267,3 +267,70 @@ def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab
     expect(tab.figure("Failed")).to_have_text("5")
     expect(tab.main.locator(".page-header [data-health]")).to_have_text("Failing")
     expect(tab.main.locator(".notice.bad").first).to_contain_text("Every row is refused")
+    tab.go("")
+    alarms = tab.card("Alarms").locator("li", has_text=name)
+    expect(alarms).to_contain_text(["Also: "])
+    expect(alarms).to_have_count(1)
+
+
+def test_lists_and_mappings_are_read_as_pasted_or_refused(node, open_tab):
+    command, login = ["SET", "last:${clientid}", "${payload}"], {"user": "${username}", "id": "12345678901234567890"}
+    lists = {
+        '[SET, "last:${clientid}", "${payload}"]': command,
+        "[SET, last:${clientid}, ${payload}]": command,
+        json.dumps(command, indent=2): command,
+        "- SET\n- 'last:${clientid}'\n- \"${payload}\"": command,
+        "[::1]:9092\n-1\n'a'": ["[::1]:9092", "-1", "'a'"],
+        '["[a]", "- b", "", "c, d"]': ["[a]", "- b", "", "c, d"],
+        **dict.fromkeys(["[a, b", "[[a], b]", '["a" "b"]', "- a\nb"]),
+    }
+    mappings = {
+        '{"user": "${username}", "id": 12345678901234567890}': login,
+        json.dumps(login, indent=2): login,
+        json.dumps(login, indent=2)[1:-1]: login,
+        "{user: ${username}, id: '12345678901234567890'}": login,
+        'user: "${username}"\nid:12345678901234567890': login,
+        'url: http://a/#b, c\n"a:b": \'"tag"\'\n${k}:': {"url": "http://a/#b, c", "a:b": '"tag"', "${k}": ""},
+        **dict.fromkeys(['{"a": "b"', '{"a": {"b": 1}}', "a:\n  b: c", "a=b", "a: 1\na: 2", '["a:b"]']),
+    }
+    tab = open_tab(node)
+    tab.go("new-webhook")
+    read = """async ([kind, texts]) => {
+        const { problem, read, write } = (await import("./components/key-controls.js")).CODECS[kind];
+        return texts.map((text) => (problem(text) ? [null, null] : [write(text), write(read(write(text)))]));
+    }"""
+    for kind, cases in (("list", lists), ("map", mappings)):
+        assert tab.page.evaluate(read, [kind, list(cases)]) == [[value, value] for value in cases.values()]
+    tab.unfold("Method, headers and body")
+    tab.field("Headers").fill('{"a": "b"')
+    has_error(tab, "Headers", "Write one name: value per line")
+
+
+def test_the_preview_follows_from_and_warns_of_a_missing_column(node, open_tab):
+    actions = [{"republish": {"topic": "out"}}]
+    node.api.post("rules", {"id": "lacking", "sql": 'SELECT clientid FROM "lacking"', "actions": actions}, 201)
+    tab = open_tab(node)
+    tab.go("rules", "lacking")
+    tab.shows("The output contains “undefined”")
+    tab.field("SQL").fill('SELECT clientid FROM "$events/client_connected"')
+    expect(tab.field("Event")).to_have_value("client.connected")
+    node.api.delete("rules/lacking")
+    tab.go("topics", tab="delayed", topic="a")
+    tab.shows("A filter matches whole topics.")
+
+
+def test_a_stuck_row_is_skipped(lone_node, open_tab, receiver):
+    receiver.fault = lambda request, _: 500 if b"poison" in request.body else None
+    add_webhook([lone_node], "stuck", receiver.url, retry={"initial": "10ms", "max": "20ms"})
+    publish(lone_node, "stuck/a", ["poison", "behind"], "blocked")
+
+    def is_stuck():
+        publish(lone_node, "stuck/a", ["{}"], "other")
+        return any(alarm["name"].startswith("row_stuck") for alarm in lone_node.ask("alarms activated"))
+
+    wait_for(is_stuck)
+    tab = open_tab(lone_node)
+    tab.go("actions", "stuck")
+    tab.submit("Skip stuck rows", {}, "Skip")
+    tab.announces("{n} skipped", n=1)
+    wait_for(lambda: any(b"behind" in request.body for request in receiver.accepted))

@@ -99,12 +99,15 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
                         rf'^sluice_{kind}_health\{{id="(.*)",state="(\w+)",reason="(\w+)"\}} 1$', page, re.M
                     )
                     assert {name: (state, reason) for name, state, reason in series} == expected
+                listed = list(verdicts.values())
+                if kind in ("rule", "action"):
+                    listed.sort(key=lambda health: health["state"] != "failing")
                 for tab in tabs:
                     tab.go(screen)
                     badges = tab.rows.locator("[data-health]")
-                    expect(badges).to_have_text([tab.t(state.capitalize()) for state in states])
+                    expect(badges).to_have_text([tab.t(health["state"].capitalize()) for health in listed])
                     shown = badges.evaluate_all("all => all.map((badge) => [badge.dataset.reason, badge.title])")
-                    assert shown == [[health["reason"], cause(tab, health)] for health in verdicts.values()]
+                    assert shown == [[health["reason"], cause(tab, health)] for health in listed]
 
             tab = tabs[0]
             tab.go("rules")

@@ -37,6 +37,7 @@ def test_a_source_is_tested_created_read_and_deleted(lone_node, open_tab, remote
 
     tab.link("New rule").click()
     expect(tab.field("SQL")).to_have_value('SELECT *\nFROM "$bridges/mqtt:plant"')
+    tab.shows("{n} row|{n} rows", n=1)
     lone_node.api.post("rules", {"id": "reader", "sql": 'SELECT * FROM "$bridges/mqtt:plant"'}, 201)
     tab.go("sources", "mqtt:plant")
     expect(tab.main.locator(".page-header .badge")).to_have_text(tab.t("Connected"))

@@ -112,7 +112,7 @@ export default {
   "The broker refuses the message before any rule sees it.": "Broker 会在任何规则处理之前拒绝该消息。",
   "None. A row that is refused or runs out of attempts is kept here for replay.":
     "没有死信。被拒绝或重试次数用尽的数据会保留在这里，以便重放。",
-  "One per line": "每行一个",
+  "One item per line, or a list such as [a, b].": "每行一项，或写成 [a, b] 这样的列表。",
   "One per line. + matches one level, # all further levels.": "每行一个。+ 匹配一个层级，# 匹配其后所有层级。",
   "Only administrators can evaluate SQL.": "只有管理员可以调试 SQL。",
   "Only some requests are recorded.": "只有部分请求会被记录。",
@@ -268,6 +268,17 @@ export default {
   "The preview leaves out settings that are incomplete or invalid.": "预览不包含尚未填完或无效的设置。",
   "{prefix} is a folder in the node's data directory.": "{prefix} 是节点数据目录中的文件夹。",
   "Upload to S3": "上传到 S3",
+  "Write one item per line, or a flat list such as [a, b].": "请每行写一项，或写成 [a, b] 这样不嵌套的列表。",
+  "Write one name: value per line, or a flat JSON object, with each name once.":
+    "请每行写一个“名称: 值”（用英文冒号），或写成不嵌套的 JSON 对象；名称不能重复。",
+  "The output contains “undefined”, which a placeholder gives if the row lacks its column.":
+    "输出中含有“undefined”：记录缺少占位符所指的列时，就会得到它。",
+  "Skip stuck rows": "跳过卡住的记录",
+  Skip: "跳过",
+  "The rows that keep failing become dead letters, and the rows behind them are sent.":
+    "反复失败的记录将成为死信，排在其后的记录会继续发送。",
+  "A filter matches whole topics. Use a/# for all below a.": "过滤器匹配完整的主题。要查看 a 之下的全部主题，请输入 a/#。",
+  "Also: {alarms}": "另有：{alarms}",
   "Retrying now.": "正在重试。",
   "Choose at least one event.": "请至少选择一个事件。",
 };

@@ -4,6 +4,7 @@ import { operate, post } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { ownerOf } from "../../core/objects.js";
+import { status } from "../../core/status.js";
 import { exampleTopic } from "../../core/topics.js";
 import { enableSwitch } from "../../components/changes.js";
 import { confirm, openDialog } from "../../components/dialog.js";
@@ -33,6 +34,25 @@ function publishTest(filter, refresh) {
  * @param {Sink} sink
  * @param {() => void} refresh
  */
+function confirmSkip({ id }, refresh) {
+  confirm({
+    title: t("Skip stuck rows"),
+    verb: t("Skip"),
+    isDestructive: true,
+    content: h("p", {}, t("The rows that keep failing become dead letters, and the rows behind them are sent.")),
+    async action() {
+      const { skipped, missing_nodes: missing } = await operate("sinks.skip", { id });
+      refresh();
+      if (missing) throw new Error(t("{nodes} did not answer, so this is incomplete.", { nodes: missing.join(", ") }));
+      announce(t("{n} skipped", { n: skipped.length }));
+    },
+  });
+}
+
+/**
+ * @param {Sink} sink
+ * @param {() => void} refresh
+ */
 export function controls(sink, refresh) {
   const { key } = ownerOf(sink.id);
   const isEnabled = sink.enable !== false;
@@ -43,12 +63,14 @@ export function controls(sink, refresh) {
     refresh();
   });
   const isBackingOff = typeof sink.next_attempt_ms === "number" || sink.status === "disconnected";
+  const isStuck = status.overview?.alarms.some(({ name }) => name === `row_stuck:${sink.id}`);
   const test = async () =>
     openDialog(t("Response"), responseView((await operate("sinks.test", { id: sink.id })).response, true));
   return [
     key.kind !== "rule" &&
       h("span", { class: "row" }, enableSwitch(key, { isEnabled, origin: sink.origin }, refresh), t("Enabled")),
     (isEnabled || sink.queued > 0 || sink.paused) && button(sink.paused ? t("Resume") : t("Pause"), pause),
+    isStuck && button(t("Skip stuck rows"), () => confirmSkip(sink, refresh)),
     isEnabled && [
       isBackingOff && !sink.paused && button(t("Retry now"), retry),
       filter

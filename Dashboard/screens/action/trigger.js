@@ -1,6 +1,8 @@
+import { parseList } from "../../core/collections.js";
 import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { choice, field, textArea } from "../../components/form.js";
+import { CODECS } from "../../components/key-controls.js";
 
 /**
  * Edits `definition.trigger`: topic filters, events, or all messages.
@@ -14,7 +16,7 @@ export function triggerField(definition, events, onChange) {
   const topics = events.flatMap(({ topic }) => (topic?.startsWith("$events/") ? [topic] : []));
   const isAll = stored.length === 1 && ["all", "#"].includes(stored[0]);
   let mode = isAll ? "all" : stored.length && stored.every((topic) => topics.includes(topic)) ? "events" : "topics";
-  const filters = textArea(mode === "topics" ? stored.join("\n") : "", {
+  const filters = textArea(mode === "topics" ? CODECS.list.read(stored.filter(Boolean)) : "", {
     rows: 2,
     required: true,
     "data-path": "trigger",
@@ -36,15 +38,11 @@ export function triggerField(definition, events, onChange) {
   /** @returns {string[]} */
   function chosen() {
     if (mode === "events") return boxes.filter((box) => box.checked).map((box) => box.value);
-    return mode === "all"
-      ? ["#"]
-      : filters.value
-          .split("\n")
-          .map((line) => line.trim())
-          .filter(Boolean);
+    return mode === "all" ? ["#"] : (parseList(filters.value) ?? [filters.value]);
   }
 
   function store() {
+    filters.setCustomValidity(CODECS.list.problem?.(filters.value) ?? "");
     const list = chosen();
     definition.trigger = list.length === 1 ? list[0] : list;
   }

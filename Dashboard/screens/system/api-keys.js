@@ -39,7 +39,7 @@ function editKey(key, refresh) {
     title: key ? t("Edit {name}", { name: key.name }) : t("New API key"),
     verb: t("Save"),
     content: [
-      !key && field(t("Name"), name, t("Letters, digits, - and _.")),
+      !key && field(t("Name"), name, t("Letters, digits and - _ . @")),
       h("div", { class: "fields" }, field(t("Role"), role), field(t("Expires"), days)),
       field(t("Description"), description),
     ],

@@ -85,11 +85,13 @@ export function delayedList(page) {
     columns,
     load: (query, signal) => get("mqtt/delayed/messages", { ...query, topic: page.query.get("topic") }, signal),
     empty: () =>
-      emptyState(
-        "topics",
-        t("No delayed messages"),
-        t("A message to $delayed/60/a/b is published to a/b after 60 seconds."),
-      ),
+      page.query.get("topic")
+        ? emptyState("search", t("Nothing matches"), t("A filter matches whole topics. Use a/# for all below a."))
+        : emptyState(
+            "topics",
+            t("No delayed messages"),
+            t("A message to $delayed/60/a/b is published to a/b after 60 seconds."),
+          ),
   });
   return card("", null, filterBar(page, refresh, searchInput("topic", t("Topic filter"))), list.element);
 }
