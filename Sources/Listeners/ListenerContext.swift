@@ -54,6 +54,8 @@ package final class ListenerContext: Sendable {
     package let socketError = Mutex<String?>(nil)
     /// The connected clients that were accepted without a login.
     package let clientsWithoutLogin = Atomic<Int>(0)
+    /// The last peer that was refused as a proxy, and when, in monotonic milliseconds.
+    private let untrusted = Mutex<(peer: String, time: Int64)?>(nil)
     private let connections = Atomic<Int>(0)
     private let refused = Atomic<Int>(0)
     private let refusedByAddress = Atomic<Int>(0)
@@ -135,9 +137,16 @@ package final class ListenerContext: Sendable {
         case .on where trusts(peer): return .header(isRequired: true)
         case .on:
             refused.wrappingAdd(1, ordering: .relaxed)
-            say(.untrusted, peer: peer?.text ?? "")
+            let text = peer?.text ?? ""
+            untrusted.withLock { $0 = (text, MonotonicClock.milliseconds) }
+            say(.untrusted, peer: text)
             return nil
         }
+    }
+
+    /// The last address within a minute that was refused because it is no trusted proxy.
+    package var untrustedPeer: String? {
+        untrusted.withLock { $0 }.flatMap { MonotonicClock.milliseconds - $0.time <= 60_000 ? $0.peer : nil }
     }
 
     /// A connection began with a PROXY header that nobody waited for.

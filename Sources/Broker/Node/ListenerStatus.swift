@@ -20,6 +20,8 @@ package struct ListenerStatus: Sendable {
     package let refused: Int
     /// Of these, those whose address had too many connections already.
     package let refusedByAddress: Int
+    /// See ``ListenerContext/untrustedPeer``.
+    package let untrustedPeer: String?
     /// Nil on a node without access control.
     package let login: ListenerLogin?
     package let clientsWithoutLogin: Int
@@ -42,5 +44,6 @@ package struct ListenerStatus: Sendable {
         maxPerAddress = context.maxConnectionsPerAddress
         refused = context.refusedCount
         refusedByAddress = context.refusedByAddressCount
+        untrustedPeer = context.untrustedPeer
     }
 }

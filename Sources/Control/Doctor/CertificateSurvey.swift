@@ -11,6 +11,8 @@ struct CertificateSurvey {
 
     private(set) var problems: [DoctorFacts.Certificate] = []
     private(set) var keyFiles: [String] = []
+    /// All that were read.
+    private(set) var files: [String] = []
     private let isInNode: Bool
     /// Seconds since 1970.
     private let now = WallClock.microseconds / 1_000_000
@@ -24,10 +26,16 @@ struct CertificateSurvey {
             let user = "listener:\(listener.id)"
             addIdentity(user, tls.certificateFile, key: tls.keyFile, tls.keyPassword)
             for name in tls.serverNames { addIdentity(user, name.certificateFile, key: name.keyFile, name.keyPassword) }
+            for file in [tls.certificateFile] + tls.serverNames.map(\.certificateFile) {
+                addChain(user, file, authorityFile: tls.authorityFile)
+            }
             addAuthorities(user, tls.authorityFile)
             addRevocationLists(user, tls.revocationListFile, authorityFile: tls.authorityFile)
         }
-        if let https = configuration.api.https { addIdentity("dashboard", https.certificateFile, key: https.keyFile) }
+        if let https = configuration.api.https {
+            addIdentity("dashboard", https.certificateFile, key: https.keyFile)
+            addChain("dashboard", https.certificateFile, authorityFile: nil)
+        }
         if let tls = configuration.cluster.tls {
             addIdentity("cluster", tls.certificateFile, key: tls.keyFile)
             addAuthorities("cluster", tls.authorityFile)
@@ -56,6 +64,31 @@ struct CertificateSurvey {
         }
         guard let worst = CertificateProblem.all(in: validities, now: now).first else { return }
         add(worst, worst.isInvalid ? .invalid : .expiring, user)
+    }
+
+    /// A listener completes its chain from `authorityFile`. A private root counts if it is beside the certificate, where
+    /// `sluice init` installs it.
+    private mutating func addChain(_ user: String, _ file: String, authorityFile: String?) {
+        // The files that the node uses have their own findings if they cannot be read.
+        func certificates(_ path: String?) -> [Certificate] { path.flatMap { try? TLSFile($0).certificates() } ?? [] }
+        let sent = certificates(file)
+        guard let own = sent.first else { return }
+        let last = own.issuers(among: sent + certificates(authorityFile)).last ?? own
+        func isSigned(byRootIn path: String?) -> Bool {
+            !last.issuers(among: certificates(path).filter(\.isRoot)).isEmpty
+        }
+        let folder = file.lastIndex(of: "/").map { String(file[...$0]) } ?? ""
+        let beside = folder + "server-ca.pem"
+        guard !last.isRoot, !isSigned(byRootIn: beside), !isSigned(byRootIn: folder + "ca.pem"),
+            !isSigned(byRootIn: try? SystemAuthorities.file())
+        else { return }
+        problems.append(
+            .init(
+                user: user, file: file, state: .unknownIssuer,
+                problem: "the chain in \(file) leads to no root that this host knows, so clients may refuse it",
+                remedy:
+                    "Append the intermediate certificates, as fullchain.pem has them. If it is complete and its root "
+                    + "is private, save that root as \(beside)"))
     }
 
     private mutating func addAuthorities(_ user: String, _ file: String?) {
@@ -93,6 +126,7 @@ struct CertificateSurvey {
         _ user: String, _ sources: [String], _ parse: ([TLSFile]) throws(TLSError) -> [Validity]
     ) -> [Validity] {
         let names = sources.map { Self.isText($0) ? "the PEM text of \(user)" : $0 }
+        files += sources.filter { !Self.isText($0) }
         do throws(TLSError) {
             var files: [TLSFile] = []
             for (source, name) in zip(sources, names) {

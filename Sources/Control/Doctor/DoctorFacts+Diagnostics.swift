@@ -66,7 +66,7 @@ extension DoctorFacts.Diagnostic {
     }
 }
 
-enum HostFile {
+package enum HostFile {
     /// Whether a node may be able to read a file that this process cannot: it belongs to another user, or systemd provides
     /// it only to the running service.
     static func isHidden(_ path: String) -> Bool {
@@ -74,14 +74,14 @@ enum HostFile {
     }
 
     /// Absolute and without links; nil if it does not exist.
-    static func resolved(_ path: String) -> String? {
+    package static func resolved(_ path: String) -> String? {
         guard let real = realpath(path, nil) else { return nil }
         defer { free(real) }
         return String(cString: real)
     }
 
     /// The folders above an absolute path, the nearest first.
-    static func parents(of path: String) -> [String] {
+    package static func parents(of path: String) -> [String] {
         let parts = path.split(separator: "/")
         return parts.indices.reversed().map { "/" + parts[..<$0].joined(separator: "/") }
     }

@@ -43,6 +43,8 @@ package struct DoctorFacts: ControlMessage {
         package var addresses: [String: String]
         package var certificates: [Certificate]
         package var openSecrets: [OpenSecret]
+        /// The absolute paths of the configuration, and of the secrets, certificates and access files that it names.
+        package var files: [String]
         package var maxFiles: Int?
         package var dataDirectory: String
         /// Nil if it cannot be read, like the next.
@@ -88,6 +90,8 @@ package struct DoctorFacts: ControlMessage {
             /// A file of authorities has an outdated one beside valid ones.
             case outdatedAuthority = "outdated_authority"
             case invalidRevocationList = "invalid_revocation_list"
+            /// A server's chain leads to no root that this host knows.
+            case unknownIssuer = "unknown_issuer"
         }
 
         /// Such as `listener:ssl:default`.
@@ -96,7 +100,7 @@ package struct DoctorFacts: ControlMessage {
         package var file: String
         package var state: State
         package var problem: String
-        /// For a date.
+        /// For a date or a chain.
         package var remedy: String?
     }
 
@@ -116,6 +120,10 @@ package struct DoctorFacts: ControlMessage {
         package var problems: [String]
         /// The top-level keys whose changes wait for a restart.
         package var changedKeys: [String]
+        /// See ``AccessFingerprints``.
+        package var accessSettings: [String: UInt64]
+        /// Set if the node is linked to no other, and a member has another cookie.
+        package var cookieRefusal: String?
         /// The same for all nodes under one kernel.
         package var host: String?
         package var openFiles: Int?

@@ -1,6 +1,7 @@
 import Access
 import Archive
 import Broker
+import Cluster
 import ConfigSchema
 import NodeConfig
 import RowQueue
@@ -51,6 +52,8 @@ extension DoctorFacts {
         activity = Activity(
             version: plane.version, state: readiness.state.rawValue, problems: readiness.problems,
             changedKeys: loaded.configuration.map { active.report.changes(to: $0.report) } ?? [],
+            accessSettings: AccessFingerprints.all(active, control),
+            cookieRefusal: plane.cluster?.refusal.flatMap { $0.hasSuffix(MeshRefusal.cookie.explanation) ? $0 : nil },
             host: FileReading.bytes(ofFile: "/proc/sys/kernel/random/boot_id").map {
                 String(decoding: $0, as: UTF8.self)
             },

@@ -35,6 +35,7 @@ struct InstallationSurvey {
         let certificates = CertificateSurvey(configuration, clients: entries + connectors, isInNode: isInNode)
         var secrets = SecretSurvey(configuration, file: file, rules: rules, accessEntries: entries.map(\.definition))
         secrets.paths += certificates.keyFiles
+        let files = secrets.paths + certificates.files + entries.compactMap { $0.definition["path"]?.text }
         // Before the first start, the directory's place counts.
         let disk = ([dataDirectory] + HostFile.parents(of: dataDirectory)).lazy.compactMap(HostStatus.disk).first
         return DoctorFacts.Installation(
@@ -42,7 +43,9 @@ struct InstallationSurvey {
             identityWarnings: Array(access.identityWarnings.prefix(Self.maxIdentityWarnings)),
             plainDashboard: configuration.api.http?.description,
             isDashboardBehindProxy: !configuration.api.trustedProxies.isEmpty, links: links, addresses: addresses,
-            certificates: certificates.problems, openSecrets: secrets.openFiles(isInNode: isInNode), maxFiles: maxFiles,
+            certificates: certificates.problems, openSecrets: secrets.openFiles(isInNode: isInNode),
+            files: Set((files + [file].compactMap { $0 }).map { URL(fileURLWithPath: $0).path }).sorted(),
+            maxFiles: maxFiles,
             dataDirectory: dataDirectory, diskFree: disk?.free, diskTotal: disk?.total, bufferGrowth: bufferGrowth,
             archiveGrowth: archiveGrowth)
     }

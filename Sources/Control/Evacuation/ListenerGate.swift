@@ -16,6 +16,8 @@ final class ListenerGate: Sendable {
 
     init(runtime: any Runtime) { queue = runtime.makeQueue("listener-gate") }
 
+    var keepsListenersClosed: Bool { isClosed.load(ordering: .relaxed) }
+
     /// Polls until ``stop()``.
     func start(_ plane: ControlPlane) {
         update(plane)

@@ -145,10 +145,10 @@ extension ClusterSummary {
         }
         guard member.options.role == .core else {
             return
-                "Next: start the cores that are down; if more than half of them are permanently lost, run sluice ctl cluster recover on a surviving core"
+                "Next: start the cores that are down; if more than half of them are permanently lost, \(recover)"
         }
         return
-            "\(startOthers); if they are permanently lost, stop this one and run: sluice ctl cluster recover --keep \(member.options.name)"
+            "\(startOthers); only if they are permanently lost, \(recover)"
     }
 
     /// For each node with a fault, the worst one.
@@ -173,8 +173,7 @@ extension ClusterSummary {
         let problem = "The session log is unavailable, so persistent sessions and their messages are refused.\nNext: "
         guard !downCores.isEmpty else { return problem + "check the disks of the core nodes, and read their logs" }
         return problem
-            + "start \(downCores.joined(separator: ", ")); if that is impossible, stop the other core nodes, "
-            + "and run sluice ctl cluster recover --inspect on each to find the one to recover"
+            + "start \(downCores.joined(separator: ", ")); if that is impossible, \(recover)"
     }
 
     private static func adviceOnVersions(_ status: ClusterStatus) -> String? {
@@ -208,6 +207,10 @@ extension ClusterSummary {
     private static func advice(_ exclusion: MeshRefusal) -> String {
         "The other nodes refuse this node: \(exclusion.explanation).\nNext: sluice ctl cluster join <Node>"
     }
+
+    private static let recover =
+        "recover the cluster, which can lose acknowledged messages: stop the surviving core nodes, "
+        + "and run sluice ctl cluster recover --inspect on each to find the one to keep"
 
     private static let startOthers =
         "Next: start the nodes that are down; if one has a new address: sluice ctl cluster join <Address>"

@@ -73,8 +73,13 @@ struct SetupFiles {
     }
 
     /// The certificate that clients see: at nginx, or else at each of these nodes.
-    func server(_ pair: KeyPair, on nodes: [SetupPlan.Node]) -> [SetupFile] {
-        (plan.hasNginx ? ["nginx"] : nodes.map(\.label)).flatMap { Self.files(pair, "\($0)/tls/server") }
+    /// - Parameter roots: those of a CA that is not public. `sluice doctor` checks a node's chain with them.
+    func server(_ pair: KeyPair, roots: [UInt8]?, on nodes: [SetupPlan.Node]) -> [SetupFile] {
+        guard !plan.hasNginx else { return Self.files(pair, "nginx/tls/server") }
+        return nodes.flatMap { node -> [SetupFile] in
+            let stem = "\(node.label)/tls/server"
+            return Self.files(pair, stem) + (roots.map { [SetupFile(stem + "-ca.pem", $0)] } ?? [])
+        }
     }
 
     /// A node raises alarms for all certificates of a chain, and a verifier ignores one that it does not need. So a copy of

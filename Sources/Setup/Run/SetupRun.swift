@@ -20,7 +20,9 @@ package enum SetupRun {
         let (layout, users) = (SetupFiles(plan: plan), try FirstUsers())
         let cookie = Array((SecureRandom.bytes(count: 32).hexadecimal + "\n").utf8)
         let membership = plan.isCluster ? Membership(authority: authority, cookie: cookie) : nil
-        var files = users.files + server.clientFiles + layout.server(server.pair, on: plan.nodes) + layout.nodeLists
+        var files =
+            users.files + server.clientFiles + layout.server(server.pair, roots: server.trusted, on: plan.nodes)
+            + layout.nodeLists
         if plan.isCluster || plan.issuer == .privateAuthority {
             files += [
                 SetupFile(SetupFiles.authority, authority.pair.certificates),
@@ -67,7 +69,7 @@ package enum SetupRun {
         var warnings = PlanCheck(plan: plan).warnings
         if !plan.hasNginx {
             let server = try serverCertificate(request, plan, folder)
-            files += layout.server(server.pair, on: nodes)
+            files += layout.server(server.pair, roots: server.trusted, on: nodes)
             warnings += server.warnings
         }
         if let loneCore, plan.cores.count > 1 {
@@ -100,7 +102,7 @@ package enum SetupRun {
         let watchers = wasWatched || plan.watchesNginxCertificate ? plan.cores : []
 
         let layout = SetupFiles(plan: plan)
-        var files = layout.server(server.pair, on: plan.nodes) + server.clientFiles
+        var files = layout.server(server.pair, roots: server.trusted, on: plan.nodes) + server.clientFiles
         files += try layout.proxiedCertificates(of: watchers, pending: files, in: folder) + [layout.stored()]
         let previous = try folder.update(adding: [], replacing: files)
         let names = plan.names.map(\.description).joined(separator: ", ")
@@ -159,7 +161,7 @@ private struct ServerCertificate {
     let pair: KeyPair
     let issuer: SetupPlan.Issuer
     let warnings: [String]
-    private let trusted: [UInt8]?
+    let trusted: [UInt8]?
 
     var clientFiles: [SetupFile] { trusted.map { [SetupFile(SetupFiles.clientAuthority, $0)] } ?? [] }
 

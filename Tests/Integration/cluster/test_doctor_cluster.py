@@ -1,12 +1,13 @@
 """`sluice doctor` on one cluster that breaks step by step."""
 
 import json
+import secrets
 import struct
 import subprocess
 
 from support.broker import ROOT, free_port
 from support.cluster import KEEPING, alarms, cores, member, name, wait_for_nodes
-from support.doctor import codes, examine, only, run, wait_for_codes, wait_until
+from support.doctor import codes, describe, examine, only, run, wait_for_codes, wait_until
 from support.faults import heal, rule, separate
 from support.mqtt import Client
 from support.rule_texts import file_rule, webhook_rule
@@ -91,4 +92,27 @@ def test_a_cluster_from_two_core_nodes_to_the_loss_of_its_quorum(cluster, tmp_pa
     n2.kill()
     wait_for(lambda: {"cluster_no_quorum", "sessions_unavailable"} <= set(alarms(n1)))
     report = wait_for_codes(n1, "cluster_no_quorum", "node_down", "node_down", "paused")
-    assert "cluster recover" in only(report, "cluster_no_quorum")["remedy"]
+    remedy = only(report, "cluster_no_quorum")["remedy"]
+    assert "cluster recover --inspect" in remedy and "can lose acknowledged messages" in remedy
+    assert "force-leave" not in str(report)
+
+
+def test_a_node_with_other_access_rules_and_then_another_cookie(cluster, tmp_path):
+    def access(file, no_match):
+        (tmp_path / file).write_text('rules: [{permission: deny, topics: ["a"]}]\n')
+        return {"authorization": {"no_match": no_match, "sources": [{"type": "file", "path": str(tmp_path / file)}]}}
+
+    n1, n2 = cluster("n1", config=access("1.yaml", "deny")), cluster("n2", config=access("2.yaml", "allow"))
+    n2.ask("cluster join", n1.mesh, timeout=60)
+    wait_for_nodes([n1, n2], 2)
+    found = only(wait_until(n1, lambda report: "access_differs" in codes(report)), "access_differs")
+    assert found["nodes"] == [name(n1), name(n2)] and "For authorization.no_match, there" in found["message"]
+    (tmp_path / "2.yaml").write_text('rules: [{permission: deny, topics: ["b"]}]\n')
+    wait_until(n1, lambda report: "For authorization.no_match, authorization.sources, there" in describe(report))
+
+    n2.terminate()
+    n2.environment["COOKIE"] = secrets.token_hex(32)
+    n2.start()
+    report = wait_until(n2, lambda report: "cookie_differs" in codes(report))
+    assert report["findings"][0]["code"] == "cookie_differs"
+    assert not {"node_down", "link_broken", "cluster_no_quorum"} & set(codes(report)), describe(report)

@@ -72,6 +72,15 @@ def test_one_node(tmp_path, closing):
     secret = "/etc/sluice/secrets/admin.password"
     machines.run(f"systemctl stop sluice && echo another-password-7 >{secret}", server)
     assert "sluice is not running" in machines.run(install, server, code=1)
+
+    # Root's doctor sees the files as the service does, and its remedies let the service start.
+    machines.run("chown root: /etc/sluice/tls/server.key /var/lib/sluice/users.json", server)
+    found = {each["code"]: each for each in json.loads(machines.run(f"{doctor} --json", server, code=1))["findings"]}
+    assert "systemctl start sluice" in found["node_stopped"]["remedy"]
+    assert found["file_denied"]["subject"] == "/etc/sluice/tls/server.key"
+    assert "users.json" in found["data_denied"]["message"]
+    for code in ("file_denied", "data_denied"):
+        machines.run(found[code]["remedy"].removeprefix("Run as root: "), server)
     machines.run("ln -s /srv/sluice/bin/sluice /srv/other", server)
     assert "sluice is running" in machines.run(f"{install} /srv/other", server)
     assert "ExecStart=/srv/other start" in machines.run("cat /etc/systemd/system/sluice.service", server)

@@ -14,7 +14,7 @@ from support.broker import ROOT, UNPRIVILEGED, binary, clean_environment, free_p
 from support.certificates import Authority
 from support.cluster import alarms
 from support.disk import fill, lasting_disk
-from support.doctor import codes, describe, examine, only, run, wait_for_codes
+from support.doctor import codes, describe, examine, only, run, wait_for_codes, wait_until
 from support.namespaces import namespaces
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
@@ -142,6 +142,32 @@ def test_the_files_show_why_a_node_would_not_start(sluice):
     os.mkfifo(node.config)
     assert codes(examine(node, "--timeout", "1")) == ["node_not_checked", "node_not_found"]
     assert run(node, "--timeout", "0").returncode == 2
+
+
+def test_a_chain_without_its_intermediate_and_a_proxy_that_is_not_trusted(sluice):
+    node = sluice(run=False)
+    authority = Authority(node.folder)
+    middle = authority.issue("middle", extensions="basicConstraints=critical,CA:TRUE")
+    authority.name = "middle"
+    leaf = authority.issue("leaf")
+    port = free_port()
+    listener = {
+        "bind": f"127.0.0.1:{port}",
+        "ssl_options": {"certfile": "leaf.pem", "keyfile": "leaf.key"},
+        "proxy_protocol": "on",
+        "proxy_trusted_addresses": ["127.0.0.2"],
+    }
+    node.settings = merge(node.settings, {"listeners": {"ssl": {"proxied": listener}}})
+    configure(node)
+    assert only(examine(node), "certificate_issuer_unknown")["subject"].endswith("leaf.pem")
+
+    leaf.write_text(leaf.read_text() + middle.read_text())
+    node.start()
+    socket.create_connection(("127.0.0.1", port)).close()
+    report = wait_until(node, lambda report: "connections_refused" in codes(report))
+    assert "refused 127.0.0.1 " in only(report, "connections_refused")["message"]
+    assert "ssl:proxied" in only(report, "proxy_not_checked")["message"]
+    assert "certificate_issuer_unknown" not in codes(report)
 
 
 @pytest.fixture

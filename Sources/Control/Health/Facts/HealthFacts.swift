@@ -24,7 +24,8 @@ extension HealthFacts {
         let statuses = query.kind == .listener ? [] : plane.rules.ruleStatuses
         let history = plane.outcomes.read()
         for listener in plane.node.listeners where query.includes(.listener, listener.id) {
-            let facts = ListenerFacts(listener, refusals: history[.refusals(listener: listener.id)])
+            var facts = ListenerFacts(listener, refusals: history[.refusals(listener: listener.id)])
+            facts.isClosedByNode = plane.listenerGate.keepsListenersClosed
             listeners.append(Object(id: listener.id, facts: facts))
         }
         guard query.kind != .listener else { return }
@@ -128,6 +129,7 @@ extension ListenerFacts {
         connections = listener.current
         maxConnections = listener.max == .max ? nil : listener.max
         self.refusals = refusals
+        untrustedPeer = listener.untrustedPeer
         certificateExpiresAt = listener.certificateExpiresAt.map { Int($0) }
         certificate = listener.certificateProblem.map {
             Certificate(isInvalid: $0.isInvalid, problem: $0.description, remedy: $0.remedy)

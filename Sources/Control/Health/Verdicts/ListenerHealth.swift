@@ -17,6 +17,8 @@ package struct ListenerFacts: ControlMessage {
 
     /// By an operator, or because the node takes no clients.
     package var isStopped = false
+    /// With `cluster.close_listeners`.
+    package var isClosedByNode = false
     /// Why its socket cannot be opened.
     package var socketError: String?
     /// Why it refuses every login.
@@ -26,6 +28,8 @@ package struct ListenerFacts: ControlMessage {
     package var maxConnections: Int?
     /// Refused connections, as failures.
     package var refusals = Outcomes()
+    /// An address that was refused lately, because it is no trusted proxy.
+    package var untrustedPeer: String?
     /// Nil unless a certificate needs attention.
     package var certificate: Certificate?
     /// Seconds since 1970; nil without TLS.
@@ -47,6 +51,11 @@ extension Health {
 
 extension ListenerFacts {
     fileprivate func problem(_ id: String) -> Health? {
+        guard !isClosedByNode else {
+            return Health(
+                .stopped, "Its node has closed it, because that node cannot serve in its cluster.",
+                next: "It reopens by itself once the cause is gone: sluice ctl cluster status")
+        }
         guard !isStopped else {
             return Health(
                 .stopped, "It was stopped, or its node is not taking clients.",
@@ -78,6 +87,12 @@ extension ListenerFacts {
         let raise = "Raise the listener's max_connections, or add a node."
         if let limit = maxConnections, connections >= limit {
             return Health(.connectionLimit, "It has reached its limit of \(limit) connections.", next: raise)
+        }
+        if let untrustedPeer {
+            return Health(
+                .connectionsRefused,
+                "It has refused \(untrustedPeer) within the last minute, which is not a trusted proxy.",
+                next: "If that is your proxy, add it to proxy_trusted_addresses on each node, and restart them.")
         }
         if refusals.recentFailures > 0 {
             return Health(

@@ -8,7 +8,7 @@ enum AccessChecks {
         evidence.installations.flatMap { node, installation -> [Finding] in
             let activity = evidence.activity(of: node)
             var found = installation.listeners.flatMap { [login($0, activity), transport($0), proxies($0)] }
-            found += [accessRules(installation), dashboard(installation)]
+            found += [accessRules(installation), dashboard(installation), uncheckedProxy(installation)]
             found += [installation.links.flatMap(cookie), installation.links.flatMap(port)]
             let all = found.compactMap { $0 } + identities(installation) + installation.openSecrets.map(secret)
             return all.map { finding in
@@ -62,6 +62,17 @@ enum AccessChecks {
             .note, .listeners, "tls_left_to_proxy", about: subject,
             "\(name) has no TLS of its own, so passwords travel in clear between the proxy and the node.",
             next: "Let the proxy terminate TLS, and keep the network behind it private.")
+    }
+
+    private static func uncheckedProxy(_ installation: DoctorFacts.Installation) -> Finding? {
+        let ids = installation.listeners.filter(\.isBehindProxy).map(\.id)
+        guard !ids.isEmpty else { return nil }
+        return Finding(
+            .note, .listeners, "proxy_not_checked",
+            "The proxy in front of \(ids.listed) was not checked, nor was its certificate.",
+            next:
+                "Connect a client through it. For the nginx of sluice init, run on its host: systemctl status sluice-nginx"
+        )
     }
 
     private static func proxies(_ listener: DoctorFacts.Listener) -> Finding? {

@@ -19,6 +19,7 @@ enum CertificateChecks {
             case .invalid: (.problem, "certificate_invalid", renew)
             case .expiring: (.warning, "certificate_expiring", renew)
             case .invalidRevocationList: (.problem, "revocation_list_invalid", renew)
+            case .unknownIssuer: (.warning, "certificate_issuer_unknown", renew)
             case .outdatedAuthority:
                 (
                     .warning, "authority_outdated",

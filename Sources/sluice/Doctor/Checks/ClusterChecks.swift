@@ -42,7 +42,8 @@ enum ClusterChecks {
         var (broken, ends): ([String], Set<String>) = ([], [])
         for target in running {
             let sources = running.filter { source in
-                source.facts?.missingOutbound.contains(target.node) == true
+                guard source.node != target.node else { return false }
+                return source.facts?.missingOutbound.contains(target.node) == true
                     || target.facts?.missingInbound.contains(source.node) == true
             }.map(\.node)
             guard !sources.isEmpty else { continue }

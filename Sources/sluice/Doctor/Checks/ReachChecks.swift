@@ -5,11 +5,13 @@ enum ReachChecks {
     static func findings(_ evidence: Evidence) -> [Finding] {
         let local = evidence.absence.map { [finding($0, evidence)] } ?? []
         let gaps = evidence.gaps + evidence.members.compactMap(unmeasured)
-        return local
+        return local + evidence.activities.compactMap { $0.activity.cookieRefusal.map(otherCookie) }
             + evidence.nodeNames.compactMap { node in
                 let own = gaps.filter { $0.node == node }
                 let member = evidence.members.first { $0.node == node }
-                if let member, member.state == "down" { return down(member).preventing(own.flatMap(\.areas)) }
+                if let member, member.state == "down" {
+                    return down(member, hasQuorum: evidence.cluster?.quorum == true).preventing(own.flatMap(\.areas))
+                }
                 return own.first.map { unanswered($0).preventing(own.flatMap(\.areas)) }
             }
     }
@@ -21,11 +23,14 @@ enum ReachChecks {
         switch absence {
         case .stopped:
             let defaults = evidence.configurationFile == nil ? " No configuration file was found." : ""
+            let start = evidence.configurationFile.map {
+                evidence.service == nil
+                    ? "Start its service, or run as the node's user: sluice start --config \($0.asShellWord)"
+                    : "Run: sudo systemctl start sluice; if it does not stay up, read: journalctl -u sluice"
+            }
             return unknown(
                 "node_stopped", "The node is not running, so only its files were checked." + defaults,
-                next: evidence.configurationFile.map {
-                    "Start its service, or run: sluice start --config \($0.asShellWord)"
-                } ?? "Name the node's file: sluice doctor --config FILE"
+                next: start ?? "Name the node's file: sluice doctor --config FILE"
             ).preventing([.nodes, .clocks, .links, .versions, .actions, .alarms, .loss])
         case .unlocated:
             return unknown(
@@ -51,12 +56,27 @@ enum ReachChecks {
         return .init(node: member.node, areas: [.clocks], reason: "it has not compared its clock with the cluster's")
     }
 
-    private static func down(_ member: ClusterSummary.Node) -> Finding {
+    /// To such a node all others seem down, and the remedies for that would harm a healthy cluster.
+    private static func otherCookie(_ refusal: String) -> Finding {
         Finding(
+            .problem, .secrets, "cookie_differs",
+            "This node is linked to no other, so they were not checked: \(refusal).",
+            next: "Give node.cookie the same value on all nodes, and restart the node whose cookie you change."
+        ).preventing(Area.allCases).explaining([
+            "node_down", "node_not_checked", "node_not_ready", "node_unfit", "node_lagging", "link_broken",
+            "cluster_no_quorum", "cluster_advice", "sessions_unavailable", "rows_not_replicated",
+            "rule_state_unavailable", "state_unavailable", "backlog_unknown",
+        ])
+    }
+
+    /// Without a quorum no node can be removed, and the others may be the ones that have it.
+    private static func down(_ member: ClusterSummary.Node, hasQuorum: Bool) -> Finding {
+        let remove = " Only if it is permanently lost: sluice ctl cluster force-leave \(member.node.asShellWord)"
+        return Finding(
             .problem, .nodes, "node_down", on: [member.node],
             "\(member.node) is down, frozen or unreachable, so it was not checked.",
-            next: "Run sluice doctor on its host, start it, and check that \(member.address) is reachable. Only if it "
-                + "is permanently lost: sluice ctl cluster force-leave \(member.node.asShellWord)")
+            next: "Run sluice doctor on its host, start it, and check that \(member.address) is reachable."
+                + (hasQuorum ? remove : ""))
     }
 
     private static func unanswered(_ gap: Evidence.Gap) -> Finding {

@@ -27,6 +27,19 @@ struct Evidence {
         let cause: Cause
     }
 
+    /// What the service of a stopped node may not use.
+    struct Denials {
+        struct File {
+            let path: String
+            /// The folder above it that is the obstacle, if any.
+            let folder: String?
+        }
+
+        var files: [File] = []
+        /// Paths in the data directory.
+        var data: [String] = []
+    }
+
     /// The name of the node on this machine.
     var localNode: String
     /// Nil if the defaults apply.
@@ -40,6 +53,9 @@ struct Evidence {
     var gaps: [Gap] = []
     /// Nil unless the addresses were tried.
     var blockedAddresses: [BlockedAddress]?
+    /// Nil unless the node is stopped, and systemd runs it.
+    var service: Service?
+    var denials = Denials()
 
     /// None for a standalone node.
     var members: [ClusterSummary.Node] { cluster?.nodes ?? [] }

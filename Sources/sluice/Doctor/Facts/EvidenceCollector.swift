@@ -85,13 +85,19 @@ struct EvidenceCollector: Sendable {
         let work = BackgroundWork(seconds: seconds) {
             let facts = try DoctorFacts(readingFilesOf: name, configuration: file, withSupport: withSupport)
             let addresses = isStopped ? facts.installation?.addresses : nil
-            return (facts: facts, blocked: addresses.map(AddressProbe.blocked))
+            let service = isStopped ? file.flatMap { Service(configurationFile: $0) } : nil
+            let denials = service.flatMap { service in
+                facts.installation.map { PermissionProbe.denials($0, to: service) }
+            }
+            return (facts: facts, blocked: addresses.map(AddressProbe.blocked), service: service, denials: denials)
         }
         do throws(ControlError) {
             var found = try work.wait().get()
             found.facts.node = name
             evidence.nodes.append(found.facts)
             evidence.blockedAddresses = found.blocked
+            evidence.service = found.service
+            evidence.denials = found.denials ?? .init()
         } catch {
             evidence.gaps.append(
                 .init(node: name, areas: Area.allCases, reason: "its files could not be read: \(error.message)"))
