@@ -22,7 +22,13 @@ package struct TLSIdentity: Sendable {
         origin = file.path
         defer { ERR_clear_error() }
         guard X509_check_private_key(certificate.pointer, key.pointer) == 1 else {
-            throw file.problem("\(keyFile.path) is not the key of this certificate")
+            let pointer = key.pointer
+            guard let index = all.firstIndex(where: { X509_check_private_key($0.pointer, pointer) == 1 }) else {
+                throw file.problem("\(keyFile.path) is not the key of this certificate")
+            }
+            throw file.problem(
+                "its certificates are in the wrong order: number \(index + 1) belongs to \(keyFile.path), so put it first, and its issuers after it"
+            )
         }
     }
 

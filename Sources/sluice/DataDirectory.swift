@@ -5,6 +5,8 @@ import Glibc
 final class DataDirectory: Sendable {
     /// Whether no node has used it before.
     let isNew: Bool
+    /// Nil unless this process is root, and the directory another user's.
+    let owner: DataOwner?
     private let lock: Int32
 
     /// Makes the directory if need be and takes its lock, which the system releases when the process ends, however.
@@ -32,6 +34,7 @@ final class DataDirectory: Sendable {
             close(lock)
             throw Failure("another node is using the data directory \(path); stop it or change node.data_dir")
         }
+        owner = DataOwner(of: path, lock: lock)
     }
 
     /// In milliseconds since 1970. The lock's file is never written.
@@ -40,7 +43,10 @@ final class DataDirectory: Sendable {
         return fstat(lock, &status) == 0 ? Int64(status.st_mtim.tv_sec) * 1000 : nil
     }
 
-    deinit { close(lock) }
+    deinit {
+        owner?.returnFiles()
+        close(lock)
+    }
 
     /// Whether a node is using the directory.
     static func isLocked(_ path: String) -> Bool {

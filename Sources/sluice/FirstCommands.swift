@@ -8,19 +8,23 @@ struct FirstCommands {
     private var options: [String] = []
     /// What the words in capitals stand for.
     private var placeholders: [String] = []
+    /// The first levels of the topic.
+    private var prefix = "demo"
 
     /// The lines for the first listener that Mosquitto's clients can use, plain TCP before TLS; or why there is none.
-    static func lines(for running: [ListenerStatus], configured: [ListenerOptions]) -> [String] {
+    static func lines(for running: [ListenerStatus], configured: [ListenerOptions], chain: AuthorizationChain?)
+        -> [String]
+    {
         for listener in configured {
             let status = running.first { $0.id == listener.id }
-            if let commands = status.flatMap({ FirstCommands(listener, $0) }) { return commands.lines }
+            if let commands = status.flatMap({ FirstCommands(listener, $0, chain) }) { return commands.lines }
         }
         return configured.filter { $0.proxyMode == .on }.map {
             "Clients reach \($0.id) only through a proxy that sends the PROXY header (proxy_protocol: on)."
         }
     }
 
-    private init?(_ listener: ListenerOptions, _ status: ListenerStatus) {
+    private init?(_ listener: ListenerOptions, _ status: ListenerStatus, _ chain: AuthorizationChain?) {
         guard listener.kind == .tcp || listener.kind == .ssl, listener.proxyMode != .on,
             let address = BindAddress(status.address), let login = status.login, login.state != .closed
         else { return nil }
@@ -36,6 +40,24 @@ struct FirstCommands {
             options = (isDefaultHost ? [] : ["-h", address.host]) + ["-p", "\(address.port)"]
         }
         guard addCredentials(for: login, tls: listener.tls) else { return nil }
+        if let chain { chooseTopic(chain, listener: listener.id) }
+    }
+
+    /// The demo's topic, or else a device's own as `sluice init` and the manual have it, unless the access rules deny it.
+    private mutating func chooseTopic(_ chain: AuthorizationChain, listener: String) {
+        let user = options.contains { $0.hasPrefix("-u USER") } ? "USER" : nil
+        let client = ClientAccess(clientID: "auto", username: user, peerHost: "127.0.0.1", listenerID: listener)
+        func isDenied(_ action: AccessAction, _ topic: String) -> Bool {
+            let step = Array(topic.utf8).withUnsafeBytes {
+                chain.decide(client, AccessRequest(action, topic: $0), isCounted: false)
+            }
+            return if case .decided(let decision) = step { !decision.isAllowed } else { false }
+        }
+        let usable = ["demo", "devices/USER"].first {
+            !isDenied(.publish, $0 + "/hello") && !isDenied(.subscribe, $0 + "/#")
+        }
+        prefix = usable ?? "PREFIX"
+        if usable == nil { placeholders.append("PREFIX begins topics that the access rules allow") }
     }
 
     /// - Returns: false if these clients cannot log in, as with SCRAM.
@@ -64,7 +86,7 @@ struct FirstCommands {
     private var lines: [String] {
         let options = options.joined(separator: " ")
         return [
-            "Next: mosquitto_sub \(options) -t 'demo/#' -v     and     mosquitto_pub \(options) -t demo/hello -m hello"
+            "Next: mosquitto_sub \(options) -t '\(prefix)/#' -v     and     mosquitto_pub \(options) -t \(prefix)/hello -m hello"
         ]
             + (placeholders.isEmpty ? [] : ["  (\(placeholders.joined(separator: "; ")))"])
     }

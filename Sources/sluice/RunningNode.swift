@@ -41,6 +41,11 @@ struct RunningNode {
         hasConfigurationFile = file != nil
         OpenFiles.check(OpenFiles.raiseLimit(logger), configuration.listeners, logger)
         directory = try DataDirectory(configuration.node.dataDirectory)
+        if let owner = directory.owner {
+            logger.warning(
+                "The node runs as root in another user's data directory, and gives that user its new files when it stops. If it is killed instead, run the repair command before that user starts a node.",
+                metadata: ["repair": "\(owner.repair)"])
+        }
         guard
             configuration.isClustered || !SessionLogFiles(dataDirectory: configuration.node.dataDirectory).isReplicated
         else {
@@ -192,7 +197,8 @@ struct RunningNode {
         }
         if let cluster { say("Node \(configuration.node.name) is waiting for other nodes at \(cluster.address).") }
         say("Sluice \(sluiceVersion) is running now!")
-        for line in FirstCommands.lines(for: node.listeners, configured: configuration.listeners) { say(line) }
+        let chain = node.access?.authorizationChain
+        FirstCommands.lines(for: node.listeners, configured: configuration.listeners, chain: chain).forEach(say)
     }
 
     private func announceDashboard() {
@@ -290,6 +296,7 @@ struct RunningNode {
                     "Rows were lost at shutdown.", metadata: ["sink.name": "\(name)", "sink.lost": "\(lost)"])
             }
         }
+        directory.owner?.returnFiles()
         logger.notice("The node has stopped.")
     }
 }

@@ -63,6 +63,7 @@ struct GivenCertificate {
             guard result != 1 else { continue }
             throw SetupError(
                 "The certificate in \(file) is not valid for \(name). To list its names: openssl x509 -noout -ext subjectAltName -in \(file.shellWord)"
+                    + "\nIf no client uses that name, leave it out, or renew with --drop-name \(name)."
             )
         }
     }

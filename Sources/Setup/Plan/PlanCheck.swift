@@ -32,7 +32,7 @@ struct PlanCheck {
         if plan.hasService, ServiceUnit.hides(plan.program) {
             warnings.append(
                 "The service cannot run \(plan.program), because it sees no home or temporary folders. "
-                    + "Install Sluice elsewhere, and add its path to the command: install.sh \(SetupPlan.tarballProgram)"
+                    + "The steps expect Sluice at \(SetupPlan.tarballProgram): install it there first."
             )
         }
         return warnings

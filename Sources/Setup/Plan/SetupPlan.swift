@@ -96,6 +96,17 @@ struct SetupPlan: Codable {
         return Array(nodes[known...])
     }
 
+    /// A name goes only on request, since each client that uses it would fail at its next connection.
+    mutating func changeNames(_ request: SetupRequest) throws {
+        let dropped = try SetupRequest.hosts(request.droppedNames)
+        if let unknown = dropped.first(where: { !names.contains($0) }) {
+            let known = names.map(\.description).joined(separator: ", ")
+            throw SetupError.usage("--drop-name \(unknown) is not among this setup's names: \(known).")
+        }
+        names.removeAll(where: dropped.contains)
+        for name in try SetupRequest.hosts(request.names) where !names.contains(name) { names.append(name) }
+    }
+
     /// The addresses whose word about a client's address the node takes. An nginx on the node's own machine may reach it
     /// over loopback, since `/etc/hosts` often maps the machine's name there.
     func proxies(of node: Node) -> [SetupHost] {

@@ -3,8 +3,9 @@ package struct SetupRequest {
     package static let defaultFolder = "sluice-setup"
 
     package var folder: String?
-    /// An item of this and the next three may be a comma-separated list.
+    /// An item of this and the next four may be a comma-separated list.
     package var names: [String] = []
+    package var droppedNames: [String] = []
     package var cores: [String] = []
     package var replicants: [String] = []
     package var nginx: [String] = []
@@ -32,7 +33,7 @@ package struct SetupRequest {
             "--name": !names.isEmpty, "--core": !cores.isEmpty, "--replicant": !replicants.isEmpty,
             "--nginx": !nginx.isEmpty, "--cert": certificateFile != nil, "--key": keyFile != nil,
             "--ca": authorityFile != nil, "--plain-mqtt": allowsPlainMQTT, "--no-service": omitsService,
-            "--program": program != nil, "--bind": bind != nil,
+            "--program": program != nil, "--bind": bind != nil, "--drop-name": !droppedNames.isEmpty,
         ]
         let options = given.filter(\.value).map(\.key) + ports.keys.map(\.option)
         guard let other = options.filter({ !allowed.contains($0) }).min() else { return }

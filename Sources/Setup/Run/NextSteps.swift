@@ -9,11 +9,14 @@ struct NextSteps {
     private let folder: SetupFolder
     /// The commands are for the folder's owner, also after `sudo sluice init renew`.
     private let sudo: String
+    /// The plan's, unless the service cannot see that one.
+    private let program: String
 
     init(_ plan: SetupPlan, _ folder: SetupFolder) {
         self.plan = plan
         self.folder = folder
         sudo = folder.belongsToRoot ? "" : "sudo "
+        program = plan.hasService && ServiceUnit.hides(plan.program) ? SetupPlan.tarballProgram : plan.program
     }
 
     static func day(_ seconds: Int64) -> Substring { Validity.text(ofSeconds: seconds).prefix(10) }
@@ -23,8 +26,10 @@ struct NextSteps {
         return starts.compactMap { $0 } + [check, dashboard, connect, keep(until: end)]
     }
 
+    /// The check precedes nginx, so that no client reaches a node whose access rules differ.
     func afterAdding(_ nodes: [SetupPlan.Node]) -> [SetupReport.Step] {
-        [firewall, start(nodes)] + (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [check]
+        [firewall, carryEdits(to: nodes), start(nodes), check]
+            + (plan.hasNginx ? [reloadNginx("If all is well, give nginx the new list of nodes.")] : [])
     }
 
     /// - Parameter watchers: the nodes whose copy of nginx's certificate has changed.
@@ -65,6 +70,21 @@ struct NextSteps {
             commands: commands.map { sudo + $0 })
     }
 
+    private func carryEdits(to nodes: [SetupPlan.Node]) -> Step {
+        let old = plan.nodes[0]
+        let file = plan.hasService ? "/etc/sluice/sluice.yaml" : folder["\(old.label)/sluice.yaml"]
+        let read = "cat \(file.shellWord)"
+        let source = ThisMachine.has(old.host) ? read : "ssh \(old.host) \(read.shellWord)"
+        return Step(
+            id: "edits",
+            text: """
+                A new sluice.yaml has none of your edits. Copy them into it, above all those of authentication and authorization:
+                without them, the new node may allow what the others deny. Changes from the dashboard and sluice ctl need no copy.
+                This shows the differences from \(old.label). Names, addresses and the first users differ in any case.
+                """,
+            commands: nodes.map { "\(source) | diff - \(word("\($0.label)/sluice.yaml"))" })
+    }
+
     private func reload(_ nodes: [SetupPlan.Node], _ text: String) -> Step {
         let commands = nodes.flatMap { node in
             plan.hasService ? install(node.label, on: node.host) : [sluice("ctl access reload", on: node)]
@@ -80,9 +100,10 @@ struct NextSteps {
         }
         let text =
             plan.isCluster
-            ? "Install and start the services.\(joining)\nEach machine needs Sluice at \(plan.program)."
+            ? "Install and start the services.\(joining)\nEach machine needs Sluice at \(program)."
             : "Install and start the service. For another machine, copy the folder \(folder[nodes[0].label]) there."
-        return Step(id: "start", text: text, commands: nodes.flatMap { install($0.label, on: $0.host) })
+        let argument = program == plan.program ? "" : " " + program
+        return Step(id: "start", text: text, commands: nodes.flatMap { install($0.label, on: $0.host, argument) })
     }
 
     private var startNginx: Step {
@@ -168,17 +189,17 @@ struct NextSteps {
 
     /// The copy holds secrets, so it is removed afterwards. If a failed run has left one, `scp` would put the new folder
     /// inside it, and the old files would be installed.
-    private func install(_ name: String, on host: SetupHost) -> [String] {
-        guard !ThisMachine.has(host) else { return ["\(sudo)sh \(word("\(name)/install.sh"))"] }
+    private func install(_ name: String, on host: SetupHost, _ argument: String = "") -> [String] {
+        guard !ThisMachine.has(host) else { return ["\(sudo)sh \(word("\(name)/install.sh"))\(argument)"] }
         let copy = "sluice-setup-\(name)"
         return [
             "ssh \(host) rm -rf \(copy) && scp -rp \(word(name)) \("\(host.bracketed):\(copy)".shellWord)",
-            "ssh -t \(host) '\(sudo)sh \(copy)/install.sh && rm -r \(copy)'",
+            "ssh -t \(host) '\(sudo)sh \(copy)/install.sh\(argument) && rm -r \(copy)'",
         ]
     }
 
     private func sluice(_ arguments: String, on node: SetupPlan.Node) -> String {
-        let command = "\(plan.program.shellWord) \(arguments) --config "
+        let command = "\(program.shellWord) \(arguments) --config "
         guard plan.hasService else { return command + word("\(node.label)/sluice.yaml") }
         let installed = sudo + command + "/etc/sluice/sluice.yaml"
         return ThisMachine.has(node.host) ? installed : "ssh -t \(node.host) \(installed.shellWord)"

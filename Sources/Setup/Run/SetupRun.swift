@@ -55,6 +55,11 @@ package enum SetupRun {
                 "\(folder.path) is for a single node, which accepts no others. For a cluster, create a setup with --core."
             )
         }
+        guard request.nginx.isEmpty else {
+            throw SetupError.usage(
+                "A further nginx needs a change in each node's installed configuration, which sluice init cannot make. "
+                    + "The steps are in docs/guide/nginx.md, under \"Adding or moving an nginx\".")
+        }
         let certificateOptions = plan.hasNginx || plan.issuer == .privateAuthority ? [] : ["--cert", "--key", "--ca"]
         try request.refuseOptions(of: "add", except: Set(["--core", "--replicant"] + certificateOptions))
         let loneCore = plan.cores.count == 1 ? plan.cores.first : nil
@@ -89,13 +94,17 @@ package enum SetupRun {
 
     /// Replaces the certificate that clients see.
     package static func renew(_ request: SetupRequest) throws -> SetupReport {
-        try request.refuseOptions(of: "renew", except: ["--name", "--cert", "--key", "--ca"])
+        try request.refuseOptions(of: "renew", except: ["--name", "--drop-name", "--cert", "--key", "--ca"])
         let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
         var plan = try load(folder)
-        if !request.names.isEmpty { plan.names = try SetupRequest.hosts(request.names) }
+        let oldNames = plan.names
+        try plan.changeNames(request)
         try PlanCheck(plan: plan).run()
         let server = try serverCertificate(request, plan, folder)
         var warnings = server.warnings
+        warnings += oldNames.filter { !plan.names.contains($0) }.map {
+            "Clients that connect to \($0) may refuse the new certificate. To undo this, renew with --name \($0)."
+        }
         if server.issuer != plan.issuer { warnings.append("The certificate has another CA, which clients must trust.") }
         let wasWatched = plan.watchesNginxCertificate
         plan.issuer = server.issuer

@@ -47,6 +47,14 @@ enum InstallScript {
                 fail "this folder is for the machine with the address \#(node.host), which this one does not have."
             fi
             """#
+        let editsNote = #"""
+
+                cat >&2 <<TEXT
+            $config is this folder's copy, without edits that were made on any server.
+            If the other nodes have edited access rules, this one may allow what they deny: repeat the edits, and restart it.
+            Once it has joined, "sluice doctor" compares them.
+            TEXT
+            """#
         return #"""
             #!/bin/sh
             # Installs \#(node.name) in /etc/sluice, and starts it as the service "sluice".
@@ -118,7 +126,7 @@ enum InstallScript {
                 [ ! -e /var/lib/sluice/users.json ] || echo "/var/lib/sluice has MQTT users already, so this setup adds none."
                 for file in secrets/*; do put sluice 600 "$file" "/etc/sluice/$file"; done
                 for file in rules/*; do [ ! -f "$file" ] || put root 644 "$file" "/etc/sluice/$file"; done
-                put root 644 sluice.yaml $config
+                put root 644 sluice.yaml $config\#(plan.isCluster ? editsNote : "")
             fi
             start sluice "$program" status --config $config
             check_firewall \#(words(plan.nodePorts))

@@ -134,8 +134,14 @@ struct NodeConfigurationText {
             # The first users, "\(Self.device)" and "\(Self.application)". Only a new data directory reads this file.
             seed: {users: secrets/users.json}
             """
+        let perNode = """
+            # The next two sections apply to THIS NODE ONLY. Change access in the dashboard or with `sluice ctl acl` instead: that
+            # reaches all nodes, also later ones. Repeat an edit here on each node, and in its folder of the setup.
+
+
+            """
         return """
-            # Every client must log in. Add a user for each device in the dashboard, or with: sluice ctl users add NAME -
+            \(plan.isCluster ? perNode : "")# Every client must log in. Add a user for each device in the dashboard, or with: sluice ctl users add NAME -
             authentication:
               - {mechanism: password_based, backend: built_in_database}\(hasFirstUsers ? seed : "")
 

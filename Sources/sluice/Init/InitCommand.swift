@@ -12,7 +12,7 @@ struct InitCommand: ParsableCommand {
             sluice init
             sluice init --name <host> [--core <host> ...] [--replicant <host> ...] [--nginx <address>] [<options>]
             sluice init add [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
-            sluice init renew [--name <host> ...] [--cert <file> --key <file>] [--dir <dir>]
+            sluice init renew [--name <host> ...] [--drop-name <host> ...] [--cert <file> --key <file>] [--dir <dir>]
             """,
         discussion: """
             It writes a folder with each machine's configuration, certificates and systemd unit, and prints the next \
@@ -26,8 +26,9 @@ struct InitCommand: ParsableCommand {
 
     @Argument(help: "Add nodes to an existing setup, or renew the certificate that its clients see.")
     var action: Action?
-    @Option(help: host("A host name or IP address that devices and browsers connect to."))
+    @Option(help: host("A host name or IP address that devices and browsers connect to. renew adds it to the others."))
     var name: [String] = []
+    @Option(help: host("For renew: a name that no client uses any more.")) var dropName: [String] = []
     @Option(help: host("A core node's address or host name. Name three; without any, the setup is a single node."))
     var core: [String] = []
     @Option(help: host("A replicant's address or host name.")) var replicant: [String] = []
@@ -55,7 +56,7 @@ struct InitCommand: ParsableCommand {
 
     func run() throws {
         let report: SetupReport
-        do { report = try write() } catch {
+        do { report = try write() } catch let error as ControlError { throw error } catch {
             let message = "\(error)".split(separator: "\n").map { String($0).escaped }.joined(separator: "\n")
             throw ControlError((error as? SetupError)?.isUsage == true ? .invalid : .rejected, message)
         }
@@ -67,6 +68,9 @@ struct InitCommand: ParsableCommand {
         case .add: return try SetupRun.add(request)
         case .renew: return try SetupRun.renew(request)
         case nil:
+            guard dropName.isEmpty else {
+                throw ControlError(.invalid, "--drop-name applies only to sluice init renew.")
+            }
             guard name.isEmpty, !json, isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else {
                 return try SetupRun.create(request)
             }
@@ -78,6 +82,7 @@ struct InitCommand: ParsableCommand {
         var request = SetupRequest()
         request.folder = dir
         request.names = name
+        request.droppedNames = dropName
         request.cores = core
         request.replicants = replicant
         request.nginx = nginx

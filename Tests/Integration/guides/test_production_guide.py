@@ -94,7 +94,8 @@ def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
     (tmp_path / "node.example.com.pid").symlink_to(f"{server}.pid")
     machines.run("sed -i '1i 127.0.1.1 node.example.com' /etc/hosts", server)
     report = create(machines, f"sluice init --name mqtt.example.com --core node.example.com --nginx {server}")
-    assert "Warning" not in follow(machines, report, "start")
+    printed = follow(machines, report, "start")
+    assert "Warning" not in printed and "may allow what they deny" in printed
     machines.add_commands(selinuxenabled="true", ufw="echo Status: active")
     printed = follow(machines, report, "nginx")
     ports = [report["urls"][name].split(":")[2].split("/")[0] for name in ("mqtts", "wss", "dashboard")]

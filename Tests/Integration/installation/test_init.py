@@ -44,6 +44,7 @@ def test_one_node_runs_from_the_printed_commands(closing):
     report = site.create("--name", "localhost,::1")
     site.start("node", *commands(report, "start"))
     site.wait(lambda: "is running now" in site.log("node"))
+    site.wait(lambda: "-t devices/USER/hello" in site.log("node"))
     assert "warning" not in site.log("node") and "skipped" not in site.log("node")
     assert [site.run(command).stdout for command in commands(report, "connect")] == [
         "",
@@ -98,7 +99,8 @@ def test_the_unit_is_that_of_the_package_with_its_own_program_and_user(tmp_path)
         assert verified.returncode == 0 and "sluice" not in verified.stderr, verified.stderr
 
     printed = init(tmp_path, "--name a.example --dashboard-port 443 --dir low --program /home/me/sluice").stdout
-    assert "The service cannot run /home/me/sluice" in printed
+    assert "The service cannot run /home/me/sluice" in printed and printed.count("/home/me") == 1
+    assert "install.sh /opt/sluice/bin/sluice\n" in printed and "/opt/sluice/bin/sluice doctor" in printed
     assert "AmbientCapabilities=CAP_NET_BIND_SERVICE" in settings((tmp_path / "low/sluice/sluice.service").read_text())
 
 
@@ -125,6 +127,7 @@ def company(tmp_path_factory):
     authority.run("pkey", "-in", "server.key", "-aes256", "-passout", "pass:secret", "-out", "locked.key")
     parts = ("server.key", "server.pem", "ca.pem", "middle.pem")
     (folder / "all.pem").write_text("".join((folder / name).read_text() for name in parts))
+    (folder / "reversed.pem").write_text((folder / "middle.pem").read_text() + (folder / "server.pem").read_text())
     (folder / "client.pem").write_text((folder / "client.pem").read_text() + (folder / "middle.pem").read_text())
     return folder
 
@@ -163,6 +166,7 @@ def test_nodes_have_no_copy_of_the_public_certificate_of_nginx(company, tmp_path
     ("arguments", "message"),
     [
         ("--cert all.pem --key client.key --ca ca.pem", "client.key is not the key of this certificate"),
+        ("--cert reversed.pem --key server.key --ca ca.pem", "wrong order: number 2 belongs to server.key"),
         ("--cert all.pem --key locked.key --ca ca.pem", "needs a password"),
         ("--cert server.pem --key server.key --ca ca.pem", "intermediate certificates"),
         ("--cert all.pem --key server.key", "with --ca"),
@@ -193,11 +197,34 @@ def test_a_certificate_that_clients_would_refuse_is_refused(company, arguments, 
         ("--name a.example --core 127.0.0.2,127.0.0.3", "--no-service"),
         ("--name a.example --program /opt/$x/sluice", "--program"),
         (f"{CORES} --nginx 10.0.0.1 --no-service --dir $x", "a path with $"),
+        ("--name a.example --drop-name b.example", "only to sluice init renew"),
         ("renew --plain-mqtt", "--plain-mqtt does not apply"),
     ],
 )
 def test_wrong_options_are_named(tmp_path, arguments, message):
     assert message in refusal(tmp_path, arguments, 2)
+
+
+def test_a_renewal_drops_a_name_only_on_request(tmp_path):
+    init(tmp_path, "--name a.example")
+    assert "is for a.example, 10.0.0.5, until" in init(tmp_path, "renew --name 10.0.0.5,a.example").stdout
+    assert "not among this setup's names" in refusal(tmp_path, "renew --drop-name b.example", 2)
+    assert "--name is missing" in refusal(tmp_path, "renew --drop-name a.example,10.0.0.5", 2)
+    printed = init(tmp_path, "renew --drop-name a.example").stdout
+    assert "is for 10.0.0.5, until" in printed and "Warning: Clients that connect to a.example" in printed
+
+
+def test_edited_access_rules_are_shown_before_a_new_node_starts(tmp_path):
+    init(tmp_path, "--name a.example --core 127.0.0.2 --nginx 127.0.0.1 --no-service")
+    file = tmp_path / "sluice-setup/n1/sluice.yaml"
+    assert "THIS NODE ONLY" in file.read_text()
+    file.write_text(file.read_text().replace("who: {username: app}", "who: {username: edited}"))
+    report = json.loads(init(tmp_path, "add --replicant 127.0.0.3 --json").stdout)
+    assert [step["id"] for step in report["steps"]] == ["firewall", "edits", "start", "check", "nginx"]
+    [compare] = commands(report, "edits")
+    shown = subprocess.run(compare, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=60)
+    assert "username: edited" in shown.stdout
+    assert "Adding or moving an nginx" in refusal(tmp_path, "add --nginx 127.0.0.9", 2)
 
 
 def test_an_error_is_json_too(tmp_path):
