@@ -38,7 +38,8 @@ struct Service: Sendable {
             values[key] = words.isEmpty ? [] : values[key, default: []] + words
         }
         guard values["ExecStart"]?.contains(configurationFile) == true else { return nil }
-        isDynamic = ["yes", "true", "on", "1"].contains(values["DynamicUser"]?.last ?? "")
+        let isDynamic = ["yes", "true", "on", "1"].contains(values["DynamicUser"]?.last ?? "")
+        self.isDynamic = isDynamic
         user = values["User"]?.last ?? (isDynamic ? "sluice" : "root")
         group = values["Group"]?.last
         otherGroups = values["SupplementaryGroups"] ?? []
