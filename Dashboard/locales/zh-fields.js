@@ -60,7 +60,7 @@ export default {
   "connector: The name of an s3 connector.": ["连接器", "S3 连接器的名称。"],
   "consume: Whether a message that the rule matches counts as received even if its topic has no subscribers.":
     ["视为已接收", "规则匹配的消息即使没有订阅者，是否也算已被接收。"],
-  "copies: In a cluster, how many nodes have each file, including the one that wrote it; defaults to 2, with five cores to 3, and with seven to 4.":
+  "copies: In a cluster, how many nodes have each file, including the one that wrote it; defaults to 2, with five core nodes to 3, and with seven to 4.":
     ["副本数", "集群中每个文件保存在多少个节点上（含写入它的节点）；默认为 2，五个核心节点时为 3，七个时为 4。"],
   "credentials_in: Whether the id and secret are sent with HTTP basic authentication or in the form body.":
     ["凭据位置", "ID 和密钥通过 HTTP 基本认证发送，还是放在表单中。"],
@@ -259,7 +259,7 @@ export default {
   "proxy: An HTTP proxy: `http://host:port`, optionally with `user:password@`.":
     ["代理", "HTTP 代理：`http://host:port`，可带 `user:password@`。"],
   "proxy: http:// or socks5h:// URL.": ["代理", "http:// 或 socks5h:// URL。"],
-  "qos: 0 or 1.": ["QoS", "0 或 1。"],
+  "qos: The QoS of the subscription; 2 counts as 1, with a warning.": ["QoS", "订阅的 QoS；2 按 1 处理，并给出警告。"],
   "qos: 0 when missing.": ["QoS", "值缺失时为 0。"],
   "qos: 0, 1 or 2.": ["QoS", "0、1 或 2。"],
   "qos: 0, 1, 2 or a template; a missing value is 1.": ["QoS", "0、1、2 或模板；值缺失时为 1。"],
@@ -274,7 +274,7 @@ export default {
     ["部署模式", "设置了 `sentinel` 时默认为哨兵模式，否则为 `single`。不支持 Redis Cluster。"],
   "region: The region used to sign requests.": ["区域", "为请求签名所用的区域。"],
   "repeat: How often a firing alarm gives its row again.": ["重复间隔", "已触发的告警每隔多久再次输出记录。"],
-  "replicate: Whether the cores of a cluster replicate a disk buffer.": ["复制", "集群的核心节点是否复制磁盘缓冲区。"],
+  "replicate: Whether the core nodes of a cluster replicate a disk buffer.": ["复制", "集群的核心节点是否复制磁盘缓冲区。"],
   "reply: Publishes the response, by default to the message's Response Topic.":
     ["回复", "发布响应，默认发到消息的响应主题。"],
   "request_timeout: Request timeout, in addition to the transfer time.":
@@ -306,7 +306,7 @@ export default {
     ["范围", "选择 cluster 时，on_change、suppress 和 throttle 对所有节点统一判断，重启后仍然有效。"],
   "secret: whsec_ and base64, or any text.": ["签名密钥", "whsec_ 加 base64，或任意文本。"],
   "secret_access_key: The secret key.": ["私有访问密钥", "与该 ID 对应的密钥。"],
-  "senders: How many cores send replicated rows; `auto` uses all while one does not keep up.":
+  "senders: How many core nodes send replicated rows; `auto` uses all while one does not keep up.":
     ["发送节点数", "由多少个核心节点发送复制的记录；`auto` 表示单个节点处理不过来时使用全部核心节点。"],
   "sentinel: For Sentinel: the name of the primary.": ["主节点名称", "用于哨兵模式：主节点的名称。"],
   "sentinel_password: The sentinels' own password, if it is not `password`.":

@@ -61,7 +61,8 @@ package struct BrokerConfiguration: Sendable {
             doc:
                 "When a message is acknowledged: `process` (written to the kernel: survives a crash "
                 + "of the process), `fsync` (synced to the disk: survives power loss), `none` (memory only: a restart loses all "
-                + "sessions, their queues, retained and delayed messages). Several cores always sync the session log.")
+                + "sessions, their queues, retained and delayed messages). Several core nodes always sync the session log."
+        )
         rules = RuleFileSettings(root: keys)
         log = LogSettings(keys.group("log", doc: "Log output."))
 

@@ -55,9 +55,9 @@ struct RuleFileProblemTests {
             problems(loaded) == [
                 "r1.yaml:1:10: error KEY003: the only version of the format is 1",
                 "r1.yaml:2:1: error KEY002: unknown key \"ruls\" in the rule file; did you mean \"rules\"?",
-                "r1.yaml:5:15: error KEY003: connectors.http.c1.url takes a URL such as https://host:8443/base, without credentials or placeholders in its host, not \"ftp://h\"",
+                "r1.yaml:5:15: error KEY003: connectors.http.c1.url takes a URL such as https://host:8443/base, without credentials (they go in auth) or placeholders in its host, not \"ftp://h\"",
                 "r1.yaml:5:26: error KEY002: unknown key \"pool_sise\" in connectors.http.c1; did you mean \"pool_size\"?",
-                "r1.yaml:6:15: error KEY003: connectors.http.c2.url takes a URL such as https://host:8443/base, without credentials or placeholders in its host, not \"http://u:******@h\"",
+                "r1.yaml:6:15: error KEY003: connectors.http.c2.url takes a URL such as https://host:8443/base, without credentials (they go in auth) or placeholders in its host, not \"http://u:******@h\"",
                 "r1.yaml:7:3: error KEY002: unknown key \"htp\" in connectors; did you mean \"http\"?",
                 "r1.yaml:8:3: error KEY002: the type \"file\" has no connectors",
                 "r1.yaml:11:21: error REF001: the connector \"http:c9\" is not defined; did you mean \"c1\"?",

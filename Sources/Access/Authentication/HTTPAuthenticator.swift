@@ -27,15 +27,20 @@ final class HTTPAuthenticator: Authenticator {
         }
     }
 
+    private struct InvalidField: Error, CustomStringConvertible {
+        let cause: AccessFailure
+
+        var description: String { "its response has an invalid field: \(cause)" }
+    }
+
     let isRemote = true
     private let service: HTTPAccessService
-    private let lines: LogThrottle
 
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         service = try HTTPAccessService(
             settings, name: "authentication", allowed: Template.credentials,
-            failure: "The HTTP authenticator did not respond.", resources)
-        lines = resources.lines
+            failure: "The HTTP authenticator did not respond.",
+            undecided: "The HTTP authenticator gave no decision; the client is refused.", resources)
     }
 
     var problem: String? { service.problem }
@@ -43,32 +48,32 @@ final class HTTPAuthenticator: Authenticator {
     func stop() { service.stop() }
 
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {
-        service.ask(about: request.clientID, at: request.peerHost, request.value) { [self] reply in
-            switch reply {
-            case .answer(let answer): done(step(answer, request))
-            case .none: done(.deny(.unavailable))
-            case .unaskable: done(.deny(.rejected))
-            }
+        service.ask(
+            about: request.clientID, at: request.peerHost, request.value, read: { try Self.step($0, request) },
+            { reply in
+                switch reply {
+                case .decided(let step): done(step)
+                case .unusable(_, let error) where error is InvalidField: done(.deny(.notAuthorized))
+                case .unusable(_, let error) where error is HTTPRequestQueue.Answer.UnknownResult:
+                    done(.deny(.rejected))
+                case .unusable, .none: done(.deny(.unavailable))
+                case .unaskable: done(.deny(.rejected))
+                }
+            })
+    }
+
+    private static func step(_ answer: HTTPRequestQueue.Answer, _ request: AuthenticationRequest) throws
+        -> AuthenticationStep
+    {
+        let (verdict, fields) = try answer.verdict()
+        switch verdict {
+        case .allow: return try allow(fields)
+        case .ignore: return .ignore(sawCredentials: request.username != nil || request.password != nil)
+        case .deny: return .deny(.rejected)
         }
     }
 
-    private func step(_ answer: HTTPRequestQueue.Answer, _ request: AuthenticationRequest) -> AuthenticationStep {
-        if answer.status == 204 { return .allow(Grant()) }
-        if answer.status == 401 || answer.status == 403 { return .deny(.rejected) }
-        guard answer.status == 200, let json = answer.fields, let result = json["result"]?.string else {
-            lines.warning(
-                "The HTTP authenticator's response is invalid.",
-                metadata: ["client.id": "\(request.clientID.escaped)", "http.status": "\(answer.status)"])
-            return .deny(.unavailable)
-        }
-        switch result {
-        case "allow": return allow(json, request)
-        case "ignore": return .ignore(sawCredentials: request.username != nil || request.password != nil)
-        default: return .deny(.rejected)
-        }
-    }
-
-    private func allow(_ json: JSONValue, _ request: AuthenticationRequest) -> AuthenticationStep {
+    private static func allow(_ json: JSONValue) throws -> AuthenticationStep {
         // Many frameworks write an unset field as null.
         let json = JSONValue.object((json.members ?? [:]).filter { $0.value != .null })
         do throws(AccessFailure) {
@@ -79,11 +84,6 @@ final class HTTPAuthenticator: Authenticator {
                 grant.expiry = expiry
             }
             return .allow(grant)
-        } catch {
-            lines.warning(
-                "The HTTP authenticator's response has an invalid field.",
-                metadata: ["client.id": "\(request.clientID.escaped)", "error": "\(error.description.escaped)"])
-            return .deny(.notAuthorized)
-        }
+        } catch { throw InvalidField(cause: error) }
     }
 }

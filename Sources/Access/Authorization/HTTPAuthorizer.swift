@@ -31,7 +31,8 @@ final class HTTPAuthorizer: RemoteAuthorizer {
         poolSize = settings.poolSize
         service = try HTTPAccessService(
             settings, name: "authorization", allowed: Template.request,
-            failure: "The HTTP authorizer did not respond; access is denied.", resources)
+            failure: "The HTTP authorizer did not respond; access is denied.",
+            undecided: "The HTTP authorizer gave no decision; access is denied.", resources)
     }
 
     var problem: String? { service.problem }
@@ -54,26 +55,16 @@ final class HTTPAuthorizer: RemoteAuthorizer {
             default: access.value(of: placeholder)?.bytes
             }
         }
-        service.ask(about: access.clientID, at: access.peerHost, value) { reply in
-            switch reply {
-            case .unaskable: done(.denies)
-            case .none: done(.fails)
-            case .answer(let answer): done(Self.opinion(answer))
-            }
-        }
-    }
-
-    private static func opinion(_ answer: HTTPRequestQueue.Answer) -> RemoteOpinion {
-        switch answer.status {
-        case 204: return .allows
-        case 200:
-            switch answer.fields?["result"]?.string {
-            case "allow": return .allows
-            case "ignore": return .none
-            default: return .denies
-            }
-        case 408, 429, 500...: return .fails
-        default: return .denies
-        }
+        service.ask(
+            about: access.clientID, at: access.peerHost, value, read: { try $0.verdict().verdict },
+            { reply in
+                switch reply {
+                case .decided(.allow): done(.allows)
+                case .decided(.ignore): done(.none)
+                case .decided(.deny), .unaskable: done(.denies)
+                case .unusable(let status, _): done(status == 408 || status == 429 || status >= 500 ? .fails : .denies)
+                case .none: done(.fails)
+                }
+            })
     }
 }

@@ -85,6 +85,13 @@ package final class ChainTable: AccessTable {
     var definitions: ChainDefinitions { state.withLock { $0 } }
     package var isEmpty: Bool { definitions.isEmpty }
 
+    /// The ids of a chain's entries, and `settings` if keys of `authorization` are replaced.
+    package func names(in kind: ChainKind) -> [String] {
+        let definitions = definitions
+        let hasSettings = kind == .authorization && definitions.settings != nil
+        return definitions.entries[kind, default: []].map(\.id) + (hasSettings ? ["settings"] : [])
+    }
+
     @discardableResult
     package func apply(_ changes: [Change]) throws(AccessFailure) -> Int {
         try state.withLock { state throws(AccessFailure) in

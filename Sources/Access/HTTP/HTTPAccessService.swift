@@ -1,9 +1,11 @@
 import Logging
 
-/// An HTTP service that is asked about clients: the request's template, the connections, whether it could be reached last.
+/// An HTTP service that is asked about clients: the request's template, the connections, whether it decided last.
 final class HTTPAccessService: Sendable {
-    enum Reply: Sendable {
-        case answer(HTTPRequestQueue.Answer)
+    enum Reply<Decision> {
+        case decided(Decision)
+        /// It has answered, but not with a decision; the error is the reader's.
+        case unusable(status: Int, any Error)
         /// It could not be reached in time.
         case none
         /// A value of the client's would lead to another path of the service, or cannot be sent unchanged.
@@ -13,14 +15,17 @@ final class HTTPAccessService: Sendable {
     private let template: HTTPRequestTemplate
     private let client: HTTPRequestQueue
     private let health: SourceHealth
+    private let lines: LogThrottle
+    private let undecided: Logger.Message
     let clientCertificateFile: String?
 
     /// - Parameters:
     ///   - name: `authentication`, in messages about the configuration.
     ///   - failure: the sentence of the line about a service that gives no answer.
+    ///   - undecided: that of the line about an answer without a decision.
     init(
         _ settings: HTTPAccessSettings, name: String, allowed: Set<Template.Placeholder>, failure: Logger.Message,
-        _ resources: AccessResources
+        undecided: Logger.Message, _ resources: AccessResources
     ) throws(AccessFailure) {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
             throw AccessFailure("\(name) over HTTP: \(error)")
@@ -31,6 +36,8 @@ final class HTTPAccessService: Sendable {
             url: settings.url, posts: settings.method == .post, limit: settings.poolSize,
             timeout: settings.timeout.inMilliseconds, tls: tls)
         health = SourceHealth(failure, lines: resources.lines)
+        lines = resources.lines
+        self.undecided = undecided
     }
 
     var problem: String? { health.current }
@@ -39,21 +46,28 @@ final class HTTPAccessService: Sendable {
     /// - Parameters:
     ///   - address: the client's.
     ///   - value: of a placeholder; nil where the client has none.
+    ///   - read: finds the decision in an answer. If it throws, the service is failing until its next decision.
     ///   - done: called once, on any thread, within the service's time.
-    func ask(
+    func ask<Decision: Sendable>(
         about clientID: String, at address: String, _ value: (Template.Placeholder) -> [UInt8]?,
-        _ done: @escaping @Sendable (Reply) -> Void
+        read: @escaping @Sendable (HTTPRequestQueue.Answer) throws -> Decision,
+        _ done: @escaping @Sendable (Reply<Decision>) -> Void
     ) {
         guard var request = template.render(value) else { return done(.unaskable) }
         request.address = address
-        client.send(request) { [health] result in
+        client.send(request) { [health, lines, undecided] result in
             switch result {
-            case .success(let answer) where answer.status >= 500:
-                health.answeredWithError("it answered with HTTP \(answer.status)")
-                done(.answer(answer))
             case .success(let answer):
-                health.succeeded()
-                done(.answer(answer))
+                do {
+                    let decision = try read(answer)
+                    health.succeeded()
+                    done(.decided(decision))
+                } catch {
+                    let reason = String("\(error)".prefix(500)).escaped
+                    health.answeredWithError(reason)
+                    lines.warning(undecided, metadata: ["client.id": "\(clientID.escaped)", "error": "\(reason)"])
+                    done(.unusable(status: answer.status, error))
+                }
             case .failure(let failure):
                 health.failed("\(failure)", metadata: ["client.id": "\(clientID.escaped)"])
                 done(.none)

@@ -18,7 +18,7 @@ final class SourceHealth: Sendable {
 
     func succeeded() { problem.withLock { $0 = nil } }
 
-    /// For a service that has answered, with an error. It is not logged here.
+    /// For a service that has answered, but not with a decision. It is not logged here.
     func answeredWithError(_ reason: String) { problem.withLock { $0 = reason } }
 
     /// - Parameter metadata: what else the line says.

@@ -51,6 +51,8 @@ final class Authorizer {
     /// External requests for one packet: at a time, and in all.
     private static let maxConcurrentRequests = 64
     private static let maxRequests = 1024
+    /// Milliseconds between two of a shard's log lines about a message that was dropped without a word to its client.
+    private static let dropLineInterval: Int64 = 60_000
 
     private let context: ShardContext
     private let access: AccessControl?
@@ -60,6 +62,8 @@ final class Authorizer {
     private let persistence: (any SessionPersistence)?
     /// Of the access rules, read once per tick. It is 0, which matches nothing, while a rule listens to every decision.
     private var generation: UInt64 = 0
+    /// Monotonic milliseconds.
+    private var nextDropLine = Int64.min
 
     init(
         access: AccessControl?, rules: RuleStage, events: ClientRuleEvents, scheduler: TaskScheduler,
@@ -132,14 +136,16 @@ final class Authorizer {
             }
             decisions?.answers.removeAll()
             report(decision, request, session: session, connection: connection)
-            if !decision.isAllowed { try refuse(packet, isFailure: decision.isFailure, connection) }
+            if !decision.isAllowed { try refuse(packet, topic: topic, isFailure: decision.isFailure, connection) }
             return decision.isAllowed
         }
     }
 
     /// An MQTT 3 acknowledgement cannot refuse. It ends a denied message, but one without a decision has to be sent again, so
     /// the connection is closed instead. [MQTT3-3.3.5-2] [MQTT3-4.8.0-2]
-    private func refuse(_ packet: PublishView, isFailure: Bool, _ connection: Connection) throws(ProtocolViolation) {
+    private func refuse(_ packet: PublishView, topic: Bytes, isFailure: Bool, _ connection: Connection)
+        throws(ProtocolViolation)
+    {
         context.counters.publishesDenied.add(1)
         if isFailure, !connection.isV5, packet.qos != .atMostOnce {
             connection.close(reason: Self.failureReason, code: nil)
@@ -149,6 +155,14 @@ final class Authorizer {
             connection.writer.answer(packet, .notAuthorized, because: "Authorization is unavailable. Try again later.")
         } else {
             connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
+            guard context.now >= nextDropLine, !isFailure, !connection.isV5 || packet.qos == .atMostOnce else { return }
+            nextDropLine = context.now + Self.dropLineInterval
+            context.lines.warning(
+                "Access rules denied a message; with MQTT 3 or QoS 0 its client is not told.",
+                metadata: [
+                    "client.id": "\((connection.authorization.client?.clientID ?? "").bounded)",
+                    "mqtt.topic": "\(String(decoding: topic, as: UTF8.self).bounded)",
+                ])
         }
     }
 

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 package import JSONTree
 import NodeConfig
@@ -56,7 +57,18 @@ package enum SettingsOperations {
         guard let yaml = report.yaml(query.key), let json = report.json(query.key) else {
             throw ControlError(.notFound, "there is no key \"\(query.key ?? "")\"; sluice config reference lists them")
         }
-        return Shown(yaml: yaml, value: try value(json))
+        return Shown(yaml: yaml + storedAccess(under: query.key, plane), value: try value(json))
+    }
+
+    /// YAML comments that name what is in force besides the configuration's authenticators and authorizers.
+    private static func storedAccess(under key: String?, _ plane: ControlPlane) -> String {
+        let root = key.map { String($0.prefix { $0 != "." }) }
+        return ChainKind.allCases.filter { root == nil || root == $0.rawValue }.map { kind in
+            let names = plane.access.access.chainTable.names(in: kind).joined(separator: ", ")
+            return names.isEmpty
+                ? ""
+                : "# \(kind.rawValue) also has, from the dashboard or the API and shown only there: \(names)\n"
+        }.joined()
     }
 
     package static let keys = ControlOperation<Empty, [String]>.query("conf.keys") { plane, _, _ in

@@ -65,8 +65,8 @@ package struct ClusterSettings: Sendable {
         expectedCores = keys.declare(
             "expected_cores", .int(1...64), emqx: .absent,
             doc:
-                "With discovery, how many cores with empty data directories must see each other before they create a cluster. "
-                + "Until then they accept no clients. By default all of `static.seeds` must respond, and one core is enough for `dns`."
+                "With discovery, how many core nodes with empty data directories must see each other before they create a cluster. "
+                + "Until then they accept no clients. By default all of `static.seeds` must respond, and one core node is enough for `dns`."
         )
         closesListeners = keys.declare(
             "close_listeners", .bool, default: false, emqx: .absent,
@@ -76,7 +76,7 @@ package struct ClusterSettings: Sendable {
         autoclean = keys.declare(
             "autoclean", .durationOr("disabled"), default: .at(.seconds(24 * 3600)),
             doc:
-                "A replicant that is down for this long is removed from the cluster; one that shuts down cleanly leaves at once. A core is never removed, because its vote counts."
+                "A replicant that is down for this long is removed from the cluster; one that shuts down cleanly leaves at once. A core node is never removed, because its vote counts."
         )
         snapshotAfter = keys.declare(
             "snapshot_after", .byteSize(.kilobytes(4)...(.megabytes(256))), default: .megabytes(8), emqx: .absent,

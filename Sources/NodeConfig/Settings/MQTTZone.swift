@@ -127,7 +127,7 @@ package struct MQTTZone: Sendable {
             "mqueue_store_qos0", .bool, default: true, live: true, doc: "Whether QoS 0 is queued for offline clients.")
         maxSubscriptions = mqtt.declare(
             "max_subscriptions", .intOrInfinity(1...Int.max), default: .at(100_000), live: true,
-            doc: "Maximum subscriptions per client; more are refused with 0x97."
+            doc: "Maximum subscriptions per client; more are refused with 0x97 (Quota exceeded)."
         ).count(or: .max)
         upgradesQoS = mqtt.declare(
             "upgrade_qos", .bool, default: false, live: true,

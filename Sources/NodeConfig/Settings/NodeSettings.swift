@@ -34,7 +34,7 @@ package struct NodeSettings: Sendable {
         role = keys.declare(
             "role", FieldType<Role>.choice, default: .core,
             doc:
-                "A `core` stores the cluster state and votes on it; a `replicant` follows the cores and can join or leave at any time."
+                "A `core` node stores the cluster state and votes on it; a `replicant` follows the core nodes and can join or leave at any time."
         )
         dataDirectory = keys.declare(
             "data_dir", .nonEmptyString, default: "data",

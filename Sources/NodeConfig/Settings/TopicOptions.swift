@@ -22,7 +22,8 @@ package struct TopicOptions: Sendable {
             "enable", .bool, default: true, doc: "Whether messages on `$delayed/…` are delayed.")
         delayedLimit = delayed.declare(
             "max_delayed_messages", .intOrInfinity(zeroMeansInfinity: true), default: .at(100_000),
-            doc: "Further delayed messages are refused with 0x97, or with MQTT 3 by a disconnect; 0 is unlimited."
+            doc:
+                "Further delayed messages are refused with 0x97 (Quota exceeded), and an MQTT 3 publisher is disconnected; 0 is unlimited."
         ).count(or: 0)
         let delayedByteLimit = delayed.declare(
             "max_delayed_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.megabytes(256)),

@@ -31,7 +31,7 @@ struct ArchiveSinkType: SinkType {
         static let copies = Field(
             "copies", .int(1...9), hotReload: true,
             doc: "In a cluster, how many nodes have each file, including the one that wrote it;"
-                + " defaults to 2, with five cores to 3, and with seven to 4."
+                + " defaults to 2, with five core nodes to 3, and with seven to 4."
         ).with(.hidden)
         static let upload = Field(
             "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3."

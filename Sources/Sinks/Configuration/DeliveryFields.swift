@@ -96,7 +96,7 @@ package enum DeliveryFields {
             "on_full", FieldType<FullPolicy>.choice, default: .dropOldest, doc: "`block` slows publishers down.")
         package static let replicate = Field(
             "replicate", FieldType<ReplicationPolicy>.choice, default: .auto,
-            doc: "Whether the cores of a cluster replicate a disk buffer.")
+            doc: "Whether the core nodes of a cluster replicate a disk buffer.")
         private static let common: [any ConfigField] = [
             mode, maximumBytes, maximumAge, onFull, UnsupportedField("fsync"),
             UnsupportedField("drain", accepts: "oldest_first"),

@@ -76,7 +76,9 @@ package struct MQTTSource: MessageSource {
             Array(text.utf8).withUnsafeBytes { TopicSyntax.isFilter($0) && UTF8Text.isValid($0) }
         }, .required, hotReload: true, doc: "The topic filter on the remote broker."
     ).with(.plain)
-    private static let qos = Field("qos", .int(0...2), default: 1, hotReload: true, doc: "0 or 1.")
+    private static let qos = Field(
+        "qos", .int(0...2), default: 1, hotReload: true,
+        doc: "The QoS of the subscription; 2 counts as 1, with a warning.")
     private static let noLocal = Field(
         "no_local", .bool, default: false, hotReload: true,
         doc: "Lets the connector's actions publish to the same topics without an echo.")

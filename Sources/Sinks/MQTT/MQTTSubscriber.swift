@@ -144,9 +144,12 @@ final class MQTTSubscriber {
         requests[index].state = refusal == nil ? .granted : .refused
         if let refusal, isWanted {
             nextRetry = MonotonicClock.milliseconds + Self.retryInterval
+            // MQTT 3 has only the code 0x80.
+            let mayBeDenied = refusal == .notAuthorized || refusal == .unspecifiedError
+            let advice = mayBeDenied ? "; check its access rules" : ""
             for source in requests[index].sources {
                 assignment?.monitors[source].set(
-                    .disconnected, "the broker refused the subscription: \(refusal.eventName)")
+                    .disconnected, "the broker refused the subscription: \(refusal.eventName)\(advice)")
             }
         }
         return finishIfAnswered(on: connection, isWanted: isWanted)

@@ -48,7 +48,9 @@ package struct HTTPURL: Sendable, Hashable, CustomStringConvertible {
 
 extension FieldType where Value == HTTPURL {
     static var httpURL: FieldType {
-        .scalar("a URL such as https://host:8443/base, without credentials or placeholders in its host") { text, _ in
+        .scalar(
+            "a URL such as https://host:8443/base, without credentials (they go in auth) or placeholders in its host"
+        ) { text, _ in
             HTTPURL(text)
         }
     }

@@ -145,7 +145,7 @@ package enum HTTPActionFields {
 
     static let senders = Field(
         "senders", FieldType<SenderCount>.senders, default: .auto, hotReload: true,
-        doc: "How many cores send replicated rows; `auto` uses all while one does not keep up."
+        doc: "How many core nodes send replicated rows; `auto` uses all while one does not keep up."
     ).with(.plain)
 
     enum Sign {

@@ -5,8 +5,9 @@ from collections import Counter
 
 import pytest
 
-from support.access import connack
-from support.api import serve_cluster
+from support.access import Body, connack
+from support.api import serve, serve_cluster
+from support.cluster import alarms
 from support.mqtt import PUBACK, Will, decode_properties
 from support.waiting import wait_for
 
@@ -171,3 +172,42 @@ def test_a_session_that_is_resumed_on_another_node_loses_a_denied_subscription(c
     device = client(nodes[1], "device", **PERSISTENT)
     rights.answers = {}
     assert delivered(device, client(nodes[2]), "denied", "kept") == ["kept"]
+
+
+def test_a_service_whose_answer_is_no_decision_is_failing(sluice, client, service):
+    answers = {"/login": ALLOW, "/rights": ALLOW}
+    url = service(lambda request: answers[request["path"]]).url
+    node = serve(sluice, config={"authorization": {"no_match": "deny", "cache": {"enable": False}}})
+    node.api.post("authentication", {"mechanism": "password_based", "backend": "http", "url": f"{url}/login"})
+    node.api.expect(204, "POST", "authorization/sources", {"type": "http", "url": f"{url}/rights"})
+    device = client(node, version=5)
+
+    def statuses():
+        paths = ("authentication/password_based:http", "authorization/sources/http")
+        return {node.api.get(f"{path}/status")["status"] for path in paths}
+
+    page = (200, Body("application/json", b"<html>canary</html>"))
+    faults = {"neither JSON": page, "HTTP 404": 404, "HTTP 503": FAIL, "is not allow": (200, {"result": "ok"})}
+    for cause, fault in faults.items():
+        for answer, status in ((DENY, "connected"), (fault, "disconnected")):
+            answers.update(dict.fromkeys(answers, answer))
+            assert connack(node.port) != 0 and device.publish("t", qos=1) == 0x87
+            assert statuses() == {status}, cause
+        for name in ("authenticator", "authorizer"):
+            node.wait_for_output(f"{name} gave no decision.*{cause}|{cause}.*{name} gave no decision")
+    wait_for(lambda: {"authentication:1:password_based:http", "authorization:1:http"} <= set(alarms(node)))
+    assert "canary" not in node.output
+    shown = node.ctl("conf", "show", "authentication").stdout
+    assert "shown only there: password_based:http" in shown and "# authorization" not in shown
+
+
+def test_a_denial_that_the_client_is_not_told_is_logged_once(sluice, client, rights):
+    broker = sluice(rights.config)
+    rights.answers = {"told": DENY, "untold": DENY}
+    assert client(broker, version=5).publish("told", qos=1) == 0x87
+    device = client(broker)
+    for _ in range(3):
+        device.publish("untold", qos=1)
+    broker.terminate()
+    lines = [line for line in broker.output.splitlines() if "denied a message" in line]
+    assert len(lines) == 1 and "untold" in lines[0]
