@@ -44,8 +44,13 @@ export function testedFields(fields, draft) {
     const tested = edits;
     replace(result);
     try {
-      await operate("objects.probe", draft());
-      if (tested === edits) replace(result, notice("good", t("The connection works. No row was sent.")));
+      const server = draft();
+      await operate("objects.probe", server);
+      const text =
+        server.key.type === "mqtt"
+          ? t("The connection works. Subscribing and publishing were not tried.")
+          : t("The connection works. No row was sent.");
+      if (tested === edits) replace(result, notice("good", text));
     } catch (error) {
       if (tested === edits) replace(result, failure(element, error));
     }

@@ -27,7 +27,7 @@ def test_a_source_is_tested_created_read_and_deleted(lone_node, open_tab, remote
     tab.shows("The connection failed.")
     tab.field("server").fill(f"127.0.0.1:{remote.port}")
     tab.click("Test connection")
-    tab.shows("The connection works. No row was sent.")
+    tab.shows("The connection works. Subscribing and publishing were not tried.")
     tab.field("parameters.topic").fill("a/#/b")
     expect(tab.field("parameters.topic")).to_have_attribute("aria-invalid", "true")
     tab.field("parameters.topic").fill(f"{language}/#")

@@ -41,6 +41,27 @@ struct ProblemTests {
         #expect(lines[1].count < 180)
     }
 
+    @Test(arguments: [
+        (#"url: "http://u:canary@h/ok?a=1&token=canary" X"#, #"url: "http://u:******@h/ok?a=1&token=******" X"#),
+        ("url: http://u:ca/na#ry-canary@h X", "url: http://u:******@h X"),
+        ("url: http://${env:USER}:canary@h X", "url: http://${env:USER}:******@h X"),
+        ("{password: a long canary, port: X}", "{password: ******, port: X}"),
+        (#"{"Authorization":"Bearer \",canary","port":X}"#, #"{"Authorization":******,"port":X}"#),
+        ("password:can,ary # X", "password:****** # X"),
+        (#"{key: id, token: "${env:TOKEN}", auth: {a: X}}"#, #"{key: id, token: "${env:TOKEN}", auth: {a: X}}"#),
+    ])
+    func `an excerpt masks secrets and keeps its caret`(line: String, shown: String) {
+        let lines = rendered(line, line: 1, column: line.prefix { $0 != "X" }.count + 1, length: 1)
+        #expect(lines[1] == "    1 | \(shown)")
+        let padding = String(repeating: " ", count: shown.prefix { $0 != "X" }.count)
+        #expect(lines[2] == "      | \(padding)^")
+    }
+
+    @Test func `a secret that begins before the window of a long line is masked`() {
+        let line = "{token: " + String(repeating: "canary", count: 100) + ", port: X}"
+        #expect(rendered(line, line: 1, column: line.count - 1, length: 1)[1] == "    1 | …******, port: X}")
+    }
+
     @Test func `a file cannot drive the terminal`() {
         #expect(!rendered("\u{1B}[31mred\n", line: 1, column: 1, length: 1).joined().contains("\u{1B}"))
     }

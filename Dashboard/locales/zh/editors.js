@@ -177,6 +177,7 @@ export default {
   "The body is truncated: the log keeps only its beginning.": "请求体已截断：日志只保留开头部分。",
   "The browser refused to copy. Select the text and copy it.": "浏览器拒绝了复制操作，请选中文本后手动复制。",
   "The connection works. No row was sent.": "连接正常，未发送任何记录。",
+  "The connection works. Subscribing and publishing were not tried.": "连接正常，未尝试订阅和发布。",
   "The connector changes for these too: {names}.": "连接器的修改也会影响：{names}。",
   "The copy has the same settings and secrets. It is disabled until you enable it.":
     "副本具有相同的设置和密钥，在你启用之前保持停用。",

@@ -38,28 +38,39 @@ package struct ProblemRenderer: Sendable {
     private func excerpt(_ problem: ConfigProblem) -> [String] {
         let number = String(problem.line)
         let gutter = String(repeating: " ", count: max(5 - number.count, 0))
-        let (line, column) = window(problem)
+        let (line, column, length) = window(problem)
         let text = Self.printable(String(String.UnicodeScalarView(line)))
         let padding = line.prefix(column - 1).map(Self.blank).joined()
-        let marked = line.dropFirst(column - 1).prefix(problem.length)
+        let marked = line.dropFirst(column - 1).prefix(length)
         let width = marked.reduce(0) { $0 + ($1 == "\t" ? 1 : TerminalWidth.of($1)) }
         var caret = "^" + String(repeating: "~", count: max(width - 1, 0))
         if colours { caret = "\u{1B}[1;32m\(caret)\u{1B}[0m" }
         return ["\(gutter)\(number) | \(text)", "\(gutter)\(Self.spaces(number.count)) | \(padding)\(caret)"]
     }
 
-    /// The part of a long line around the column, and the column in it.
-    private func window(_ problem: ConfigProblem) -> ([Unicode.Scalar], Int) {
+    /// The part of a long line around the column, without secrets, and the mark's column and length in it.
+    private func window(_ problem: ConfigProblem) -> ([Unicode.Scalar], Int, Int) {
         let source = problem.source
         func offset(_ column: Int) -> Int { source.byteOffset(of: SourcePosition(line: problem.line, column: column)) }
         let length = source.position(ofByte: offset(.max)).column - 1
         let start = length > maximumLineLength ? max(0, min(problem.column - 1, length) - maximumLineLength / 3) : 0
         let end = min(length, start + maximumLineLength)
-        let shown = source.bytes[offset(start + 1)..<offset(end < length ? end + 1 : .max)]
+        let shown = offset(start + 1)..<offset(end < length ? end + 1 : .max)
+        // A secret may begin or end outside the window.
+        let around = max(offset(1), shown.lowerBound - 4096)..<min(offset(.max), shown.upperBound + 4096)
+        let secrets = WrittenSecrets(in: source.bytes[around])
+        func shift(at column: Int) -> Int {
+            let before = shown.lowerBound..<min(max(offset(column), shown.lowerBound), shown.upperBound)
+            return secrets.masked(before).unicodeScalars.count
+                - String(decoding: source.bytes[before], as: UTF8.self).unicodeScalars.count
+        }
+        let marked = min(problem.length, maximumLineLength + 2)
         let head: [Unicode.Scalar] = start > 0 ? ["…"] : []
         let tail: [Unicode.Scalar] = end < length ? ["…"] : []
         return (
-            head + String(decoding: shown, as: UTF8.self).unicodeScalars + tail, problem.column - start + head.count
+            head + Array(secrets.masked(shown).unicodeScalars) + tail,
+            max(problem.column - start + head.count + shift(at: problem.column), 1),
+            max(marked + shift(at: problem.column + marked) - shift(at: problem.column), 1)
         )
     }
 

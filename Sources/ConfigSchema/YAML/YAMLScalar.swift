@@ -93,7 +93,11 @@ extension YAMLNode {
             case .null: return "nothing"
             case .bool, .int, .bigInteger, .float: return "\(text)"
             default:
-                let text = URLText.withoutPassword(text) ?? text
+                var text = URLText.withoutPassword(text) ?? text
+                if text.contains("://") {
+                    let bytes = Array(text.utf8.prefix(4096))
+                    text = WrittenSecrets(in: bytes[...]).masked(bytes.indices)
+                }
                 return "\"\(text.count > 40 ? text.prefix(40) + "…" : text)\""
             }
         }
