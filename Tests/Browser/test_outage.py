@@ -40,6 +40,7 @@ def test_the_overview_does_not_guess(own_nodes, open_tab, receiver):
     expect(tab.main.locator(".verdict")).to_contain_text(
         "Persistent sessions, their messages and all changes are refused"
     )
+    expect(tab.main.locator(".verdict")).to_contain_text("A recovery can lose acknowledged messages")
     for label in ("Queued rows", "Dead letters"):
         expect(tab.figure(label)).to_have_text("Unknown")
     worst = ["The cluster has no quorum", "Persistent sessions are refused"]

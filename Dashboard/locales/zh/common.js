@@ -343,8 +343,8 @@ export default {
   "Some destinations are failing": "部分目标地址投递失败",
   "Start it again. If it is permanently lost, remove it in the node table and add another.|Start them again. If one is permanently lost, remove it in the node table and add another.":
     "请重新启动。如果节点已永久丢失，请在节点列表中移除它，再添加新节点。",
-  "Start the core nodes that are down. If most of them are permanently lost, stop a survivor and run on it: ":
-    "请启动已宕机的核心节点。如果多数核心节点已永久丢失，请停止一个幸存节点，并在其上运行：",
+  "Start the core nodes that are down. A recovery can lose acknowledged messages, so use it only if most are permanently lost: stop the surviving core nodes, and find the one to keep with ":
+    "请启动已宕机的核心节点。恢复集群可能丢失已确认的消息，只应在多数核心节点永久丢失时使用：先停止幸存的核心节点，再在每个节点上运行以下命令，找出要保留的那一个：",
   "Start the new node with the same node.cookie and cluster.name, and with node.role set to core or replicant. Then run on it:":
     "使用相同的 node.cookie 和 cluster.name 启动新节点，并将 node.role 设为 core 或 replicant。然后在新节点上运行：",
   State: "状态",

@@ -110,7 +110,9 @@ function assess(overview) {
       title: t("The cluster has no quorum"),
       text: t("{counts}. Persistent sessions, their messages and all changes are refused.", { counts }),
       next: [
-        t("Start the core nodes that are down. If most of them are permanently lost, stop a survivor and run on it: "),
+        t(
+          "Start the core nodes that are down. A recovery can lose acknowledged messages, so use it only if most are permanently lost: stop the surviving core nodes, and find the one to keep with ",
+        ),
         h("code", {}, "sluice ctl cluster recover --inspect"),
       ],
     };
