@@ -22,7 +22,7 @@ enum PermissionChecks {
         return findings
     }
 
-    private static func remedy(_ file: Evidence.Denials.File, _ service: Service) -> String {
+    private static func remedy(_ file: Evidence.Denials.File, _ service: SystemdUnit) -> String {
         if service.isDynamic {
             return "Pass a secret with LoadCredential= (systemctl edit sluice), and name it as "
                 + "/run/credentials/sluice.service/NAME. Make any other file readable for all users."

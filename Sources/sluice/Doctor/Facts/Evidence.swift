@@ -54,7 +54,7 @@ struct Evidence {
     /// Nil unless the addresses were tried.
     var blockedAddresses: [BlockedAddress]?
     /// Nil unless the node is stopped, and systemd runs it.
-    var service: Service?
+    var service: SystemdUnit?
     var denials = Denials()
 
     /// None for a standalone node.

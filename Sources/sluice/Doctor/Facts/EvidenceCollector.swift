@@ -85,7 +85,7 @@ struct EvidenceCollector: Sendable {
         let work = BackgroundWork(seconds: seconds) {
             let facts = try DoctorFacts(readingFilesOf: name, configuration: file, withSupport: withSupport)
             let addresses = isStopped ? facts.installation?.addresses : nil
-            let service = isStopped ? file.flatMap { Service(configurationFile: $0) } : nil
+            let service = isStopped ? file.flatMap { SystemdUnit(configurationFile: $0) } : nil
             let denials = service.flatMap { service in
                 facts.installation.map { PermissionProbe.denials($0, to: service) }
             }

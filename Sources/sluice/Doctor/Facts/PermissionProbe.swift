@@ -10,7 +10,7 @@ enum PermissionProbe {
 
     /// Blocks on the files.
     /// - Returns: nothing unless this process is root's or the service's user's.
-    static func denials(_ installation: DoctorFacts.Installation, to service: Service) -> Evidence.Denials {
+    static func denials(_ installation: DoctorFacts.Installation, to service: SystemdUnit) -> Evidence.Denials {
         let account = (UInt32(service.user).map { getpwuid($0) } ?? getpwnam(service.user))?.pointee
         guard account != nil || service.isDynamic else { return .init() }
         let user = account?.pw_uid ?? nobody

@@ -2,7 +2,7 @@ import ConfigSchema
 import FoundationEssentials
 
 /// The systemd unit `sluice`, as its files describe it.
-struct Service: Sendable {
+struct SystemdUnit: Sendable {
     /// In the order in which systemd prefers them.
     private static let folders = ["/etc", "/usr/local/lib", "/usr/lib", "/lib"].map { $0 + "/systemd/system/" }
 
