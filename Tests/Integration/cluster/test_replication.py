@@ -289,7 +289,9 @@ def test_no_subscriber_of_a_new_filter_is_answered_until_all_nodes_route_it(clus
     with frozen.stopped():
         for subscriber in subscribers:
             subscriber.send(packet(SUBSCRIBE, 2, b"\0\1" + text(topic) + b"\1"))
-        holds_for(lambda: not is_answered() or "take over its sessions" in leader.output, 0.5, "the wait for the frozen node")
+        holds_for(
+            lambda: not is_answered() or "take over its sessions" in leader.output, 0.5, "the wait for the frozen node"
+        )
     for subscriber in subscribers:
         subscriber.reply(SUBACK, 1)
 
