@@ -47,7 +47,7 @@ cat >>"$notices/NOTICE" <<TEXT
 This tarball carries those libraries, so their licences are in debian/PACKAGE.copyright instead, and the texts that these
 refer to in debian/common-licenses/. Each library is a shared object that you can replace. They are the files of
 Debian $(cat /etc/debian_version), with one change: in the loader, the first byte of the text "/etc/ld.so.preload" is zero, so that it
-does not read that file. \`apt-get source SOURCE=VERSION\` and https://snapshot.debian.org have their sources.
+does not read that file. \`apt-get source SOURCE=VERSION\` and Debian's snapshot archive have their sources.
 
 FILE PACKAGE SOURCE=VERSION
 TEXT
