@@ -68,7 +68,7 @@ struct LineLogHandler: LogHandler {
             + styled("[\(event.level) \(time("%Y-%m-%d %H:%M:%S"))]", 2) + fields(members)
     }
 
-    /// A value with spaces, `=` or quotes stands in quotes, and line feeds are escaped, so that what a client calls itself is
+    /// A value with spaces, `=` or quotes is quoted, and line feeds are escaped, so that what a client calls itself is
     /// neither another key nor another line.
     private static func fields(_ members: [String: String]) -> String {
         members.sorted { $0.key < $1.key }.map { key, value in

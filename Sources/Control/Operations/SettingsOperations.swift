@@ -60,7 +60,7 @@ package enum SettingsOperations {
         return Shown(yaml: yaml + storedAccess(under: query.key, plane), value: try value(json))
     }
 
-    /// YAML comments that name what is in force besides the configuration's authenticators and authorizers.
+    /// YAML comments that name what is active besides the configuration's authenticators and authorizers.
     private static func storedAccess(under key: String?, _ plane: ControlPlane) -> String {
         let root = key.map { String($0.prefix { $0 != "." }) }
         return ChainKind.allCases.filter { root == nil || root == $0.rawValue }.map { kind in
