@@ -210,8 +210,7 @@ package final class SinkHandle: Sendable {
 
     /// Adds the rows that the worker does not have at present, and what the other senders say.
     private func addStoredRows(to status: inout SinkStatus, hasAll: Bool, hasLocalRows: Bool, lease: QueueLease?) {
-        let isDivided = lease?.slots.isAll == false
-        let hasSharedRows = lease?.hasShared == true && !isDivided
+        let hasSharedRows = lease.map { $0.hasShared && $0.slots.isAll } ?? false
         let view = queue.view
         let local = queue.localSize
         let taken = status.counters.queuing + status.counters.inflight - status.counters.inMemory
@@ -223,11 +222,13 @@ package final class SinkHandle: Sendable {
             status.counters.adopt(missing, bytes: bytes)
             status.bufferedBytes += bytes
         }
+        status.clusterRows = status.counters.queuing + status.counters.inflight
+        // Unless the worker has all shared rows, its counters may have any part of them, as when its lease has just ended.
+        if let sharedRows = view.sharedRows, sharedRows > 0, !hasSharedRows || lease?.isRevoked == true {
+            status.clusterRows = max(status.clusterRows, local.rows + status.counters.inMemory + sharedRows)
+        }
+        status.clusterRows += view.peerRows
         status.counters.adopt(view.unattendedRows, bytes: 0)
-        let elsewhere = view.peerRows + (hasSharedRows ? 0 : (view.sharedRows ?? 0) - view.unattendedRows)
-        status.clusterRows = status.counters.queuing + status.counters.inflight + elsewhere
-        // The shared rows include this sender's.
-        if isDivided { status.clusterRows = max(queue.clusterRows, status.clusterRows - elsewhere) }
         status.senders = queue.isReplicated ? view.senders : []
         guard let remote = view.remote else { return }
         if status.state.reason == nil, remote.connection != .connecting { status.state = remote.connection }

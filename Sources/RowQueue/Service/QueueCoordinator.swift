@@ -228,6 +228,7 @@ final class QueueCoordinator {
             view.health[sender] = reports[sender]?.queues[stream]?.health
         }
         supervisor.updateFill(view)
+        supervisor.carrySharedSize(into: &view, now: now)
         queue.view = view
     }
 

@@ -12,6 +12,8 @@ final class QueueSupervisor {
     private static let maxUndecided: Int64 = 5000
     /// Milliseconds for which the shared pause may differ from the node's, since it hears of its own change late.
     private static let pauseDelay: Int64 = 2000
+    /// Milliseconds for which the last count of the shared rows applies while no core reports one.
+    private static let maxUncounted: Int64 = 5000
 
     let queue: ActionQueue
     private let node: String
@@ -26,6 +28,7 @@ final class QueueSupervisor {
     private var outage: QueueAlarm?
     private var sharedPause: (value: Bool?, since: Int64)?
     private var fill = SharedFill()
+    private var uncountedSince: Int64?
 
     init(_ queue: ActionQueue, node: String) {
         self.queue = queue
@@ -99,6 +102,17 @@ final class QueueSupervisor {
         if let next = reader?.pump() { delay = min(delay ?? next, next) }
         if lease.scanner.isStopped != wasStopped { queue.noteChange() }
         return delay
+    }
+
+    /// Cores report a queue by its action's version, so after an edit there is no count until the shared catalog, the
+    /// leader and this node have the same one. The rows exist all the same.
+    func carrySharedSize(into view: inout QueueView, now: Int64) {
+        guard view.sharedRows == nil, !queue.isRemoved else { return uncountedSince = nil }
+        let since = uncountedSince ?? now
+        uncountedSince = since
+        guard now - since < Self.maxUncounted, case let last = queue.view, last.sharedRows ?? 0 > 0 else { return }
+        view.sharedRows = last.sharedRows
+        view.sharedBytes = last.sharedBytes
     }
 
     /// Tells the node's publishers how full the replicated rows make the buffer.
