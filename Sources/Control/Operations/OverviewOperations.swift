@@ -73,6 +73,13 @@ package enum OverviewOperations {
         var alarms: [AlarmRecord]
         /// See ``SinkBacklog/reporters(_:_:)``.
         var reporters: [String]?
+        /// Nil from version 0.3, and with a single core node. The sums of `queued` and `deadLetters` apply then.
+        var share: BacklogShare?
+
+        var isLeading: Bool {
+            if let share { return share.replicated != nil }
+            return node.sessionLog?.part == "leader" || node.sessionLog?.part == "lone"
+        }
     }
 
     private static let maxAlarms = 100
@@ -90,16 +97,16 @@ package enum OverviewOperations {
         let parts = gathered.values
         func sum(_ value: (Part) -> Int) -> Int { parts.reduce(0) { $0 + value($1) } }
         let rates = parts.reduce(into: [String: Double]()) { $0.merge($1.rates, uniquingKeysWith: +) }
-        let logs = parts.compactMap(\.node.sessionLog)
-        let isBacklogKnown =
-            (logs.isEmpty || logs.contains { $0.part == "leader" || $0.part == "lone" })
-            && Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
+        let total = BacklogShare.total(of: parts.map(\.share))
+        // Of two leaders, one is outdated.
+        let hasLeader = parts.count(where: \.isLeading) == 1 || parts.allSatisfy { $0.node.sessionLog == nil }
+        let hasSenders = Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
         return Overview(
             node: plane.nodeName, version: plane.version, cluster: cluster,
             missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },
-            connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: sum(\.queued),
-            oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: sum(\.deadLetters),
-            isBacklogKnown: isBacklogKnown,
+            connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: total?.rows ?? sum(\.queued),
+            oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: total?.deadLetters ?? sum(\.deadLetters),
+            isBacklogKnown: hasLeader && hasSenders,
             archives: archives(plane), alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)),
             nodes: parts.map(\.node))
     }
@@ -113,7 +120,8 @@ package enum OverviewOperations {
             node: node(plane), rates: try MetricOperations.current.body(plane, caller, none).rates,
             queued: backlog.rows, oldestAgeMs: backlog.oldestAgeMs,
             deadLetters: plane.rules.active.runtime.queues.deadLetters.size.count,
-            alarms: Array(alarms.prefix(maxAlarms)), reporters: reporters)
+            alarms: Array(alarms.prefix(maxAlarms)), reporters: reporters,
+            share: BacklogShare(plane.rules.active.runtime.queues))
     }.with(peerTimeout: .seconds(1))
 
     private static func node(_ plane: ControlPlane) -> Overview.Node {

@@ -169,7 +169,18 @@ package final class RowQueues: @unchecked Sendable {
             uniquingKeysWith: +)
     }
 
-    /// Whether any are queued in the cluster.
+    /// The rows of some actions, and all dead letters, that no other node has.
+    package func ownBacklog(where isCounted: (ActionIdentity) -> Bool) -> StoredBacklog {
+        let counted = queues.filter { !$0.isRemoved && isCounted($0.action) }
+        return StoredBacklog(rows: counted.reduce(0) { $0 + $1.ownRows }, deadLetters: deadLetters.ownCount)
+    }
+
+    /// The rows of some actions, and all dead letters, in the shared log. Nil unless this node leads.
+    package func replicatedBacklog(where isCounted: (ActionIdentity) -> Bool) -> StoredBacklog? {
+        StoredBacklog(where: isCounted, in: logs.shared) { sharedContents.value.withLock { $0 } }
+    }
+
+    /// Whether any rows are queued in the cluster.
     package var hasRows: Bool {
         queues.contains { $0.clusterRows > 0 } || state.withLock { !$0.summary.parkedRows.isEmpty }
     }
