@@ -48,6 +48,12 @@ struct ProblemTests {
         ("{password: a long canary, port: X}", "{password: ******, port: X}"),
         (#"{"Authorization":"Bearer \",canary","port":X}"#, #"{"Authorization":******,"port":X}"#),
         ("password:can,ary # X", "password:****** # X"),
+        (#"password: "canary${env:X}canary""#, #"password: "******${env:X}******""#),
+        ("{token: ${env:A}canary, port: X}", "{token: ${env:A}******, port: X}"),
+        ("token: ${env:X:-canary}", "token: ${env:X:-******}"),
+        ("{token: ${env:A, password: canary} X", "{token: ******, password: ******} X"),
+        ("url: http://u:canary${env:X}@h", "url: http://u:******${env:X}@h"),
+        (#"authorization: "Bearer ${X}""#, #"authorization: "Bearer ${X}""#),
         (#"{key: id, token: "${env:TOKEN}", auth: {a: X}}"#, #"{key: id, token: "${env:TOKEN}", auth: {a: X}}"#),
     ])
     func `an excerpt masks secrets and keeps its caret`(line: String, shown: String) {
@@ -55,6 +61,25 @@ struct ProblemTests {
         #expect(lines[1] == "    1 | \(shown)")
         let padding = String(repeating: " ", count: shown.prefix { $0 != "X" }.count)
         #expect(lines[2] == "      | \(padding)^")
+    }
+
+    @Test(arguments: [
+        ("password: |\n  canary", "  ******"),
+        ("- token: >-\n    a: b\n\n    c: canary${env:A}", "    ******${env:A}"),
+        ("  password: |\ncanary", "******"),
+        ("password:\r\n  canary", "  ******"),
+        ("password: \"long\n  canary\"", "  ******"),
+        ("keyfile: |\n-----BEGIN EC PRIVATE KEY-----\nAAAA\ncanary", "******"),
+        ("password: |\n  canary\nport: 1", "port: 1"),
+        ("password: |\n  canary\nsql: |\n  SELECT 1", "  SELECT 1"),
+        ("password: canary\n  port: 1", "  port: 1"),
+        ("password: canary\nport 1", "port 1"),
+        ("auth:\n  type: oauth", "  type: oauth"),
+        ("authorization:\n  no_match deny", "  no_match deny"),
+    ])
+    func `a line is masked if it continues a secret`(text: String, shown: String) {
+        let last = text.utf8.count { $0 == 0x0A } + 1
+        #expect(rendered(text, line: last, column: 1, length: 1)[1] == "    \(last) | \(shown)")
     }
 
     @Test func `a secret that begins before the window of a long line is masked`() {

@@ -58,7 +58,9 @@ package struct ProblemRenderer: Sendable {
         let shown = offset(start + 1)..<offset(end < length ? end + 1 : .max)
         // A secret may begin or end outside the window.
         let around = max(offset(1), shown.lowerBound - 4096)..<min(offset(.max), shown.upperBound + 4096)
-        let secrets = WrittenSecrets(in: source.bytes[around])
+        let secrets =
+            SecretContinuation.includes(line: problem.line, of: source)
+            ? WrittenSecrets(continuedIn: source.bytes[around]) : WrittenSecrets(in: source.bytes[around])
         func shift(at column: Int) -> Int {
             let before = shown.lowerBound..<min(max(offset(column), shown.lowerBound), shown.upperBound)
             return secrets.masked(before).unicodeScalars.count

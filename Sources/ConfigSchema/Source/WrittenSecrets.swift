@@ -1,11 +1,13 @@
 /// Finds what looks like a secret in a line of YAML or JSON, which may be malformed: a URL's password, and the value of
-/// a key, header or query parameter with a ``CredentialName``. References and placeholders are no secrets.
+/// a key, header or query parameter with a ``CredentialName``. References and placeholders are not secrets.
 struct WrittenSecrets {
     /// Keys whose names only sound like credentials.
     private static let ordinaryKeys: Set<String> = [
         "key", "order_key", "kafka_ext_header_key", "token_url", "token_expired_time", "on_auth_error",
         "enable_basic_auth", "keep_token_as_username", "secret_base64_encoded", "password_hash_algorithm",
     ]
+
+    private static let authenticationSchemes: Set<String> = ["basic", "bearer", "token"]
 
     private let line: ArraySlice<UInt8>
     /// In order, and without overlaps.
@@ -20,14 +22,22 @@ struct WrittenSecrets {
             if end == position {
                 if has("{", at: position), !has("$", at: position - 1) { isInFlow = true }
                 position += 1
-            } else if let span = secret(after: position..<end, isInFlow: isInFlow), !span.isEmpty, !isTemplate(span) {
-                spans.append(span)
+            } else if let span = secret(after: position..<end, isInFlow: isInFlow), !span.isEmpty {
+                spans += literalParts(of: span)
                 position = span.upperBound
             } else {
                 position = end
             }
         }
     }
+
+    /// For a line that lies within a secret's value.
+    init(continuedIn line: ArraySlice<UInt8>) {
+        self.line = line
+        spans = literalParts(of: first(from: line.startIndex) { !" \t".utf8.contains($0) }..<line.endIndex)
+    }
+
+    static func isSecret(key: String) -> Bool { CredentialName.isOne(key) && !ordinaryKeys.contains(key) }
 
     /// A part of the line, with asterisks in place of each secret.
     func masked(_ range: Range<Int>) -> String {
@@ -51,7 +61,7 @@ struct WrittenSecrets {
         }
         let colon = first(from: end) { !"\"' ".utf8.contains($0) }
         guard has(":", at: colon), word.lowerBound == line.startIndex || has(" \t{[,\"'", at: word.lowerBound - 1),
-            CredentialName.isOne(name), !Self.ordinaryKeys.contains(name)
+            Self.isSecret(key: name)
         else { return nil }
         return value(from: first(from: colon + 1) { !" \t".utf8.contains($0) }, isInFlow: isInFlow)
     }
@@ -71,20 +81,42 @@ struct WrittenSecrets {
     private func value(from start: Int, isInFlow: Bool) -> Range<Int>? {
         guard start < line.endIndex, !has("{[|>#", at: start) else { return nil }
         let isQuoted = has("\"'", at: start)
-        var end = start + 1
+        var end = isQuoted ? start + 1 : placeholderEnd(at: start) ?? start + 1
         if isQuoted {
             while end < line.endIndex, line[end] != line[start] { end += has("\\", at: end) ? 2 : 1 }
         }
         while end < line.endIndex, !line[end...].starts(with: " #".utf8) {
             if isQuoted || isInFlow, has(",}", at: end) { break }
-            end += 1
+            end = placeholderEnd(at: end) ?? end + 1
         }
         return start..<min(end, line.endIndex)
     }
 
-    private func isTemplate(_ span: Range<Int>) -> Bool {
-        guard let start = span.first(where: { has("$", at: $0) && has("{", at: $0 + 1) }) else { return false }
-        return line[start..<span.upperBound].contains(UInt8(ascii: "}"))
+    /// The whole value if it has no `${…}`, and otherwise the text around them and their defaults.
+    private func literalParts(of value: Range<Int>) -> [Range<Int>] {
+        var parts: [Range<Int>] = []
+        var start = value.lowerBound
+        for position in value where position >= start {
+            guard let end = placeholderEnd(at: position), end <= value.upperBound else { continue }
+            parts.append(start..<position)
+            if let mark = line[position..<end].firstRange(of: ":-".utf8) { parts.append(mark.upperBound..<end - 1) }
+            start = end
+        }
+        guard !parts.isEmpty else { return [value] }
+        func isText(_ index: Int) -> Bool { !has("\"' :", at: index) }
+        return (parts + [start..<value.upperBound]).compactMap { part in
+            guard let first = part.first(where: isText), let last = part.last(where: isText) else { return nil }
+            let text = String(decoding: line[first...last], as: UTF8.self)
+            return Self.authenticationSchemes.contains(text.lowercased()) ? nil : first..<last + 1
+        }
+    }
+
+    /// The index after the `${…}` that begins at an index.
+    private func placeholderEnd(at index: Int) -> Int? {
+        guard has("$", at: index), has("{", at: index + 1) else { return nil }
+        // One that is not closed must not take the brace of a mapping.
+        let end = first(from: index + 2) { "}{, \"'".utf8.contains($0) }
+        return has("}", at: end) ? end + 1 : nil
     }
 
     private func has(_ characters: String, at index: Int) -> Bool {
