@@ -1,5 +1,6 @@
 """Takes a broker and the model through the same steps."""
 
+import functools
 from collections.abc import Callable
 from typing import Any
 
@@ -37,6 +38,7 @@ class Run:
         self.collector = Collector(self.connect_subscriber, "hop/#", "out/#", "dead/#", "bridged/#")
         self.observer = Observer(scenario, nodes, self.receiver, self.collector)
         self.checks = Checks(self.model, self.observer)
+        self.first_senders: dict[Webhook, list[str]] = {}
 
     def close(self) -> None:
         self.collector.stop()
@@ -45,6 +47,11 @@ class Run:
         self.apply_rules(is_repaired=False)
         for hook in self.model.queues:
             self.pause(hook)
+            if hook.on_full == "drop_newest" and len(self.nodes) > 1:
+                self.first_senders[hook] = wait_for(functools.partial(self.senders, hook))
+
+    def senders(self, hook: Webhook) -> list[str]:
+        return list(self.nodes[0].ask("sinks show", hook.id).get("senders") or [])
 
     def pause(self, hook: Webhook) -> None:
         self.nodes[0].ask("sinks pause", hook.id)
@@ -90,21 +97,26 @@ class Run:
 
     def repair(self) -> None:
         """Corrects the rules and the receiver, and resumes the paused webhooks."""
+        moved = {hook for hook, senders in self.first_senders.items() if self.senders(hook) != senders}
         self.answers.is_repaired = True
         self.apply_rules(is_repaired=True)
         self.model.repair()
         for hook in list(self.model.queues):
             self.nodes[0].ask("sinks resume", hook.id)
             if hook.on_full:
-                self.find_drops(hook)
+                self.find_drops(hook, has_moved=hook in moved)
             self.model.resume(hook)
 
-    def find_drops(self, hook: Webhook) -> None:
+    def find_drops(self, hook: Webhook, has_moved: bool) -> None:
         """The rows that never reach the receiver are the dropped ones. They must be those that the policy names."""
         wait_for(lambda: not any(node.ask("sinks show", hook.id)["metrics"]["queuing"] for node in self.nodes))
         requests = [request for request in self.receiver.seen if request.path.startswith(f"/{hook.name}/")]
         sent = {row["uid"] for request in requests for row in rows_of(request)}
         rows = list(self.model.queues[hook])
+        capacity = SMALL_BUFFER_BYTES // SMALL_BUFFER_PADDING
+        assert sent and capacity < len(rows), f"{hook} has kept {len(sent)} of {len(rows)} rows"
+        # A new sender takes over all stored rows. [docs/reference/sinks.md]
+        assert has_moved or len(sent) <= capacity, f"{hook} has kept {len(sent)} rows"
         check_drop_policy(hook, rows, sent)
         for row in rows:
             if row.reading["uid"] not in sent:
@@ -125,7 +137,6 @@ def finish_publish(publisher: Client, identifier: int, message: Message) -> None
 
 
 def check_drop_policy(hook: Webhook, rows: list[Row], sent: set[str]) -> None:
-    assert 0 < len(sent) <= SMALL_BUFFER_BYTES // SMALL_BUFFER_PADDING < len(rows), f"{hook} has kept {len(sent)} rows"
     streams = [[row.reading["uid"] in sent for row in rows if row.message.topic.startswith(s)] for s in STREAMS]
     if hook.on_full == "drop_oldest":
         assert all(kept == sorted(kept) for kept in streams), f"{hook} has dropped a row and kept an older one"
