@@ -62,8 +62,18 @@ def in_background(call):
 
 
 def post(node, topic):
+    """The response follows the burst's last message, so the wait for it begins only then."""
     bulk = [{"topic": topic, "payload": number, "qos": 1} for number in NUMBERS]
-    return in_background(lambda: node.api.post("publish/bulk", bulk, 200 if topic == "all" else 202))
+    connection = node.api.connect()
+    headers = {"Content-Type": "application/json", "Authorization": node.api.authorization}
+    connection.request("POST", "/api/v5/publish/bulk", json.dumps(bulk), headers)
+
+    def finish():
+        with contextlib.closing(connection):
+            response = connection.getresponse()
+            assert response.status == 202, response.read()
+
+    return finish
 
 
 PRODUCERS = {
