@@ -34,6 +34,7 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
     if subprocess.run(["unshare", "-rm", "sh", "-c", hide, "sh", "true"], capture_output=True).returncode != 0:
         pytest.skip("mounts in a private namespace are not permitted")
     settings = {"SLUICE_NODE__DATA_DIR": str(tmp_path), "SLUICE_LISTENERS__TCP__DEFAULT__BIND": f"127.0.0.1:{free_port()}",
+                "SLUICE_DASHBOARD__LISTENERS__HTTP__BIND": f"127.0.0.1:{free_port()}",
                 "SLUICE_LISTENERS__WS__DEFAULT__BIND": f"127.0.0.1:{free_port()}"}
     broker = subprocess.Popen(
         ["unshare", "-rm", "sh", "-c", hide, "sh", installed / "usr/bin/sluice", "start", "--config", installed / "etc/sluice/sluice.yaml"],
