@@ -27,7 +27,7 @@ SIMULATION := .build/release/Simulation
 TEST_SEEDS := 1 120
 KNOWN_FAILURES := --known Tests/Simulation/known-failures.txt
 SIMULATION_TESTS := test-scenarios test-simulation
-# Targets that `make ci` has `make test` run beside its own.
+# Targets that `make ci` has `make test` run before its own, one at a time.
 MORE_TESTS ?=
 MORE_IDLE_WORK ?=
 # Without cached bytecode, each worker compiles all tests again.
@@ -146,7 +146,8 @@ test: test-build $(VENV)/ready ## run the unit, MQTT conformance, simulation and
 
 # These wait for real clocks. The simulation has its own, so it can use the CPU time that they leave idle.
 test-real-time:
-	@$(MAKE) --jobs 3 --keep-going --output-sync --assume-old=build $(MORE_TESTS) test-unit test-conformance test-collection
+	@$(if $(MORE_TESTS),$(MAKE) --assume-old=build $(MORE_TESTS))
+	@$(MAKE) --jobs 3 --keep-going --output-sync test-unit test-conformance test-collection
 	@$(MAKE) test-integration
 
 test-unit:
@@ -434,7 +435,7 @@ ci: ## what CI runs: lint, imports, format, tests, browser tests, the demo rules
 	@rm -rf $(LOGS)
 	@scripts/setup.sh build
 	@$(MAKE) --jobs 2 ci-build ci-source-checks
-	@$(MAKE) --assume-old=test-build test MORE_TESTS='released-data test-browser released-interface rules-test' MORE_IDLE_WORK=fuzz-build
+	@$(MAKE) --assume-old=test-build test MORE_TESTS='rules-test check-released test-browser' MORE_IDLE_WORK=fuzz-build
 	@$(MAKE) --jobs 2 --keep-going --output-sync fuzz-parsers fuzz-binary FUZZ_SECONDS=10
 	@python3 scripts/ci-summary.py $(LOGS)
 
