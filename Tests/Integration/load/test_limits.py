@@ -17,8 +17,9 @@ FEW_FILES = ["sh", "-c", 'ulimit -n 1024; exec "$@"', "sh"]
 
 @pytest.mark.parametrize("qos", [0, 1])
 def test_a_subscriber_that_does_not_read_costs_bounded_memory_and_nobody_else_anything(sluice, client, topic, qos):
-    broker = sluice({"mqtt": {"max_mqueue_len": 500}})
-    slow = client(broker, "slow", acknowledge=False)
+    listeners = {"tcp": {"default": {"tcp_options": {"send_timeout": "10m"}}}}
+    broker = sluice({"mqtt": {"max_mqueue_len": 500}, "listeners": listeners})
+    slow = client(broker, "slow", acknowledge=False, keepalive=0)
     slow.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     slow.subscribe(topic, qos=1)
     quick, publisher = client(broker), client(broker)
