@@ -19,6 +19,8 @@ struct InboxBuffer {
     var queueBytes = 0
     /// False between two leases, when stored rows are missing from these counts.
     private(set) var hasAllRows = true
+    /// The worker had found all stored rows of its lease when it last added its counts to ``uses``.
+    var isCaughtUp = false
     /// Bytes that the worker is to drop.
     var pendingDrop = 0
     /// Of the rows that have ended here. The worker takes what it has collected.

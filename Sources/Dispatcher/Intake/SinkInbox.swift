@@ -157,9 +157,10 @@ final class SinkInbox: Sendable {
     }
 
     /// Adds the worker's counts, and takes back its empty chunks.
-    func publish(_ ledger: RowLedger?, spent: inout [RowChunk], now: Int64) {
+    func publish(_ ledger: RowLedger?, isCaughtUp: Bool = false, spent: inout [RowChunk], now: Int64) {
         state.withLock { state in
             ledger?.takeDeltas { state.buffer.uses[$0] += $1 }
+            state.buffer.isCaughtUp = isCaughtUp
             state.buffer.takenBytes = ledger?.bytes ?? 0
             for chunk in spent { state.buffer.recycle(chunk) }
             state.buffer.updateCongestion(now)

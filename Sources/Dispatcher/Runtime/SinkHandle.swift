@@ -165,11 +165,13 @@ package final class SinkHandle: Sendable {
 
     package func status() -> SinkStatus {
         var status = SinkStatus(name: name, type: type)
+        let lease = control.orders.feed?.lease
         let (queued, hasLocalRows, hasAllRows) = inbox.withBuffer { buffer in
             status.counters = buffer.uses.total
             status.rules = buffer.uses.byRule
             status.bufferedBytes = buffer.bytes + buffer.takenBytes
-            return (buffer.chunks.first?.firstQueuedAt, buffer.scannedEnds != nil, buffer.hasAllRows)
+            let hasAllRows = buffer.isCaughtUp && buffer.hasAllRows
+            return (buffer.chunks.first?.firstQueuedAt, buffer.scannedEnds != nil, hasAllRows)
         }
         if let index = status.rules.firstIndex(where: { $0.ruleID == RowInjector.recordsRuleID }) {
             // They count while they are queued, but not as archived rows.
@@ -196,9 +198,10 @@ package final class SinkHandle: Sendable {
         status.isPaused = queue.isPaused
         status.replies = replies
         status.deliveries = version.definition.responseClasses.isEmpty ? nil : deliveries
+        // If the lease has changed meanwhile, the counters may belong to either.
         addStoredRows(
-            to: &status, hasAll: report.isCaughtUp && hasAllRows, hasLocalRows: hasLocalRows,
-            lease: orders.feed?.lease)
+            to: &status, hasAll: hasAllRows, hasLocalRows: hasLocalRows,
+            lease: orders.feed?.lease === lease ? lease : nil)
         if status.state == .connected, awaitsSharedLog { status.state = .connecting }
         return status
     }
@@ -213,10 +216,10 @@ package final class SinkHandle: Sendable {
         let hasSharedRows = lease.map { $0.hasShared && $0.slots.isAll } ?? false
         let view = queue.view
         let local = queue.localSize
+        let sharedRows = queue.sharedRows
         let taken = status.counters.queuing + status.counters.inflight - status.counters.inMemory
         let missing =
-            hasAll
-            ? (hasLocalRows ? 0 : local.rows) : max(0, local.rows + (hasSharedRows ? view.sharedRows ?? 0 : 0) - taken)
+            hasAll ? (hasLocalRows ? 0 : local.rows) : max(0, local.rows + (hasSharedRows ? sharedRows : 0) - taken)
         if missing > 0, status.state != .stopped {
             let bytes = local.bytes / max(1, local.rows) * missing
             status.counters.adopt(missing, bytes: bytes)
@@ -224,7 +227,7 @@ package final class SinkHandle: Sendable {
         }
         status.clusterRows = status.counters.queuing + status.counters.inflight
         // Unless the worker has all shared rows, its counters may have any part of them, as when its lease has just ended.
-        if let sharedRows = view.sharedRows, sharedRows > 0, !hasSharedRows || lease?.isRevoked == true {
+        if sharedRows > 0, !hasSharedRows || lease?.isRevoked == true {
             status.clusterRows = max(status.clusterRows, local.rows + status.counters.inMemory + sharedRows)
         }
         status.clusterRows += view.peerRows

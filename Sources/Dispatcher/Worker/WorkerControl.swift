@@ -33,8 +33,6 @@ final class WorkerControl: QueueReader {
         var concurrencyLimit = 1
         var lastError: (text: String, at: Int64)?
         var lastLoss: (text: String, at: Int64)?
-        /// It has found all stored rows of its lease.
-        var isCaughtUp = false
         var sharedRowsAt: Int64?
     }
 

@@ -95,7 +95,6 @@ struct WorkerReporter {
         }
         if hasNewProblems { report.health.problems = problems }
         report.probed = probed
-        report.isCaughtUp = run?.backlog.isCaughtUp ?? false
         report.concurrencyLimit = run?.scheduler.window.limit ?? report.concurrencyLimit
         report.nextAttempt = run?.scheduler.nextAttempt(now)
         report.health.connection = connection
@@ -107,7 +106,7 @@ struct WorkerReporter {
         // Before the counters, so that those who see them see the state too.
         control.publish(report)
         if let run {
-            control.inbox.publish(run.ledger, spent: &run.backlog.spent, now: now)
+            control.inbox.publish(run.ledger, isCaughtUp: run.backlog.isCaughtUp, spent: &run.backlog.spent, now: now)
         } else {
             control.inbox.publish(nil, spent: &noChunks, now: now)
         }

@@ -35,6 +35,15 @@ package final class StoreHandle: @unchecked Sendable {
         }
         return body(current)
     }
+
+    /// Reads nothing from disk. Zero while there is no store.
+    func size(ofQueues ids: some Collection<UInt64>) -> (rows: Int, bytes: Int) {
+        guard !ids.isEmpty else { return (0, 0) }
+        let sum = withStore { store in
+            ids.compactMap { store.queue($0) }.map(store.size).reduce((0, 0)) { ($0.0 + $1.messages, $0.1 + $1.bytes) }
+        }
+        return sum ?? (0, 0)
+    }
 }
 
 extension [UInt8] {

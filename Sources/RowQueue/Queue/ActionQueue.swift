@@ -11,6 +11,8 @@ package struct QueueView: Sendable, Equatable {
     /// Nil if the action has no part in a shared log, or no core can be asked.
     package var sharedRows: Int?
     package var sharedBytes = 0
+    /// On a core, the ids of the streams that have the shared rows.
+    var sharedStreamIDs: [UInt64] = []
     /// The rows that only other nodes have.
     package var peerRows = 0
     /// On the leader, the replicated rows if no core can send them.
@@ -185,8 +187,14 @@ package final class ActionQueue: Sendable {
     /// The rows that no other node has.
     package var ownRows: Int { localSize.rows + (reader?.health.memoryRows ?? 0) }
 
+    /// The rows in the shared log. On a core, this includes those that have arrived since ``view`` was updated.
+    package var sharedRows: Int {
+        let view = view
+        return max(view.sharedRows ?? 0, logs.shared.store.size(ofQueues: view.sharedStreamIDs).rows)
+    }
+
     /// Those of all nodes.
-    package var clusterRows: Int { ownRows + (view.sharedRows ?? 0) + view.peerRows }
+    package var clusterRows: Int { ownRows + sharedRows + view.peerRows }
 
     var hasPendingPause: Bool { state.withLock { $0.pendingPauses > 0 } }
 

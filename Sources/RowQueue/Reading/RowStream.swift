@@ -33,13 +33,7 @@ struct RowStream: Sendable {
 
 extension [RowStream] {
     /// Reads nothing from disk.
-    func size(in log: any RowLog) -> (rows: Int, bytes: Int) {
-        guard !isEmpty else { return (0, 0) }
-        let sum = log.store.withStore { store in
-            compactMap { store.queue($0.id) }.map(store.size).reduce((0, 0)) { ($0.0 + $1.messages, $0.1 + $1.bytes) }
-        }
-        return sum ?? (0, 0)
-    }
+    func size(in log: any RowLog) -> (rows: Int, bytes: Int) { log.store.size(ofQueues: lazy.map(\.id)) }
 }
 
 /// The metadata of a local stream of the versions up to 0.2, whose entries are bare frames. The parts end with NUL:

@@ -207,6 +207,9 @@ final class QueueCoordinator {
         if let known = source(among: reports)?.queues[stream]?.shared {
             view.sharedRows = known.rows
             view.sharedBytes = known.bytes
+            if shared.isReadable, let key = shared.entry(of: stream)?.key {
+                view.sharedStreamIDs = shared.contents.streams[key]?.map(\.id) ?? []
+            }
             let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }
             if isAttended, binding.entry.action.replicates || known.rows > 0 { view.senders = known.holders }
             if !isAttended, shared.isLeading { view.unattendedRows = known.rows }

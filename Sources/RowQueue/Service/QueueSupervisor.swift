@@ -110,9 +110,9 @@ final class QueueSupervisor {
         guard view.sharedRows == nil, !queue.isRemoved else { return uncountedSince = nil }
         let since = uncountedSince ?? now
         uncountedSince = since
-        guard now - since < Self.maxUncounted, case let last = queue.view, last.sharedRows ?? 0 > 0 else { return }
-        view.sharedRows = last.sharedRows
-        view.sharedBytes = last.sharedBytes
+        guard now - since < Self.maxUncounted, case let rows = queue.sharedRows, rows > 0 else { return }
+        view.sharedRows = rows
+        view.sharedBytes = queue.view.sharedBytes
     }
 
     /// Tells the node's publishers how full the replicated rows make the buffer.
