@@ -15,7 +15,7 @@ from support.access import BUILT_IN, connack
 from support.api import secret, serve, serve_cluster, shared_cluster
 from support.broker import clean_environment
 from support.cluster import name
-from support.mqtt import Client
+from support.mqtt import KEEP_ALIVE, Client
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 
@@ -103,7 +103,7 @@ def test_filters(nodes, api, fleet):
     ]:
         assert ids(api.get(path, **query)) == expected, (path, query)
     assert "count" not in api.get("clients", like_clientid="fleet")["meta"]
-    assert api.get("clients", fields="clientid,keepalive", limit=1)["data"] == [{"clientid": FLEET[0], "keepalive": 60}]
+    assert api.get("clients", fields="clientid,keepalive", limit=1)["data"] == [{"clientid": FLEET[0], "keepalive": KEEP_ALIVE}]
     for query in ({"limit": 0}, {"page": "x"}, {"cursor": "x"}, {"conn_state": "idle?"}):
         assert api.error("GET", "clients_v2", **query) == (400, "INVALID_PARAMETER"), query
     assert api.error("GET", "audit", unknown=1) == (400, "INVALID_PARAMETER")

@@ -18,6 +18,8 @@ from .waiting import HANG_TIMEOUT, generous
 
 CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP = 1, 2, 3, 4, 5, 6, 7
 SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK, PINGREQ, PINGRESP, DISCONNECT, AUTH = 8, 9, 10, 11, 12, 13, 14, 15
+# In seconds. A client sends no PINGREQ by itself, so this must outlast any test.
+KEEP_ALIVE = 3600
 
 # Property identifier -> encoding, for those the tests look at.
 BYTE, TWO, FOUR, VARINT, TEXT, BINARY, PAIR = range(7)
@@ -136,7 +138,7 @@ class Will:
 class Client:
     """One connection. `messages` holds what was received and not taken yet; with `acknowledge` QoS 1/2 is answered at once."""
 
-    def __init__(self, port: int, client_id: str = "", *, version=4, clean=True, keepalive=60, will: Will | None = None,
+    def __init__(self, port: int, client_id: str = "", *, version=4, clean=True, keepalive=KEEP_ALIVE, will: Will | None = None,
                  username=None, password=None, properties=None, acknowledge=True, connect=True, timeout=HANG_TIMEOUT, sock=None):
         self.version, self.client_id, self.timeout, self.acknowledge = version, client_id, timeout, acknowledge
         self.sock = sock or socket.create_connection(("127.0.0.1", port), timeout=timeout)
@@ -162,7 +164,7 @@ class Client:
 
     # ---------------------------------------------------------------- out
 
-    def connect_packet(self, clean=True, keepalive=60, will=None, username=None, password=None, properties=None) -> bytes:
+    def connect_packet(self, clean=True, keepalive=KEEP_ALIVE, will=None, username=None, password=None, properties=None) -> bytes:
         flags = 0x02 if clean else 0
         body = b""
         if will:
@@ -284,7 +286,8 @@ class Client:
         except ConnectionError as error:
             raise Closed(str(error)) from None
         if not data:
-            raise Closed("end of stream")
+            reasons = [f" after DISCONNECT {body!r}" for kind, body in self.others if kind == DISCONNECT]
+            raise Closed("end of stream" + "".join(reasons))
         self.buffer += data
         self._handle_packets()
         return True
