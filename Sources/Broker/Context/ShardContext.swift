@@ -36,8 +36,8 @@ final class ShardContext {
     /// The node is shutting down.
     private(set) var isDraining = false
 
-    /// Other threads read it to find a stalled shard.
-    let timerTicks = Atomic<UInt64>(0)
+    /// Counts timer ticks and handled mailbox records. Other threads read it to find a stalled shard.
+    let progress = Counter()
 
     private let time: any TimeSource
     private let nodeIdentity: UInt64

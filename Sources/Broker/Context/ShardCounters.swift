@@ -98,6 +98,8 @@ final class ShardCounters: Sendable {
     /// It will be read again.
     func putBack(_ type: PacketType) { packetsReceived[Int(type.rawValue)].add(-1) }
 
+    var messagesReceived: Int { receivedQoS0.current + receivedQoS1.current + receivedQoS2.current }
+
     @inline(__always)
     func sent(_ type: PacketType) { packetsSent[Int(type.rawValue)].add(1) }
 
@@ -128,7 +130,7 @@ final class ShardCounters: Sendable {
 
     /// All counts by metric name, in the order of the reference.
     var metrics: [(name: String, value: Int)] {
-        let received = receivedQoS0.current + receivedQoS1.current + receivedQoS2.current
+        let received = messagesReceived
         let sent = sentQoS0.current + sentQoS1.current + sentQoS2.current
         return [
             ("bytes.received", bytesReceived.current), ("bytes.sent", bytesSent.current),

@@ -10,7 +10,8 @@ extension BrokerNode {
         var reading = BrokerReading()
         reading.wal = persistence.store?.log
         reading.clockSkewMilliseconds = clock.skewMilliseconds
-        reading.shardTicks = shards.map { $0.context.timerTicks.load(ordering: .relaxed) }
+        // With a burst of messages for many subscribers, one tick can take longer than the stall timeout.
+        reading.shardProgress = shards.map { UInt64($0.context.progress.current + $0.counters.messagesReceived) }
         sessionLog?.addFacts(to: &reading)
         return reading
     }

@@ -2,7 +2,6 @@ import Access
 import Buffers
 import Listeners
 import RuleEngine
-import Synchronization
 
 /// One event loop's share of the broker: it builds the components and runs their tick. [ADR-0028]
 ///
@@ -11,7 +10,7 @@ import Synchronization
 ///
 /// `@unchecked Sendable`: everything belongs to the thread that runs the tick, which is the loop's own or, while that
 /// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox``, ``counters`` and
-/// ``ShardContext/timerTicks``.
+/// ``ShardContext/progress``.
 final class Shard: @unchecked Sendable {
     /// Timer ticks between sweeps of the route cache and the sticky choices.
     private static let sweepInterval = 10
@@ -242,6 +241,7 @@ final class Shard: @unchecked Sendable {
         var reader = OutboxReader(stream.bytes)
         var referenced = 0
         while let record = reader.next() {
+            context.progress.add(1)
             switch record {
             case .bytes(let view, let epoch): pipeline.receiveFromShard(view, copy: nil, epoch: epoch)
             case .message(let message, let epoch):
@@ -261,7 +261,7 @@ final class Shard: @unchecked Sendable {
     /// Call it twice a second.
     func timerTick() {
         context.assertConfined()
-        context.timerTicks.wrappingAdd(1, ordering: .relaxed)
+        context.progress.add(1)
         handlers.connections.checkDeadlines()
         resumes.timerTick()
         sessions.expireDue()

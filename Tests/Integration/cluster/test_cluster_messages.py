@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.broker import free_port
-from support.cluster import join, wait_for_nodes
+from support.cluster import cores, join, wait_for_nodes
 from support.disk import ENDLESS
 from support.gate import Gate
 from support.mqtt import publish_at_once
@@ -129,3 +129,28 @@ def test_a_node_asks_others_to_wait_whichever_of_its_shards_is_behind(cluster, c
     publisher.publish("t", b"last")
     subscribers[1].receive(2, deadline=60)
     assert there.rss_kb(peak=True) - before < 100_000
+
+
+COSTLY_DROPS = """
+rules:
+  costly:
+    sql: SELECT clientid FROM "$events/delivery_dropped" WHERE sha256(payload) = clientid
+    actions: [{console: {}}]
+"""
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("source", ["mailbox", "sockets"])
+def test_a_shard_with_a_long_backlog_keeps_its_clients(cluster, client, source):
+    """The second shard needs longer for one tick than a stalled shard is given."""
+    here, there = cores(cluster, "n1", "n2", config={"node": {"shards": 2}}, rules={"costly.yaml": COSTLY_DROPS})
+    subscribers = [client(there, version=5, properties={MAXIMUM_PACKET_SIZE: 100}, timeout=600) for _ in range(900)]
+    for subscriber in subscribers[1::2]:  # connections are dealt out in turn
+        subscriber.subscribe("t")
+    publisher = client(here, version=5, timeout=600)
+    for sender in [publisher] * 200 if source == "mailbox" else subscribers[1:400:2]:
+        sender.send(sender.publish_packet("t", b"x" * 500) * 100)
+    publisher.publish("t", b"last")
+    assert subscribers[1].message().payload == b"last"
+    for subscriber in subscribers:
+        subscriber.ping()

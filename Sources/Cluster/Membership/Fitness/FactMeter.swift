@@ -8,8 +8,8 @@ package struct BrokerReading {
     package var isOpen = false
     package var service = NodeFacts.Service.refusing
     package var clockSkewMilliseconds: Int64?
-    /// For each shard, a counter that rises twice a second.
-    package var shardTicks: [UInt64] = []
+    /// For each shard, a counter that rises at least twice a second while the shard runs.
+    package var shardProgress: [UInt64] = []
     package var wal: SegmentLog?
     /// The WAL of the session store.
     package var sessionStore: SegmentLog?
@@ -69,7 +69,7 @@ struct FactMeter {
         facts.leader = leader
         facts.unlinked = Set(state.members.values.filter { alive[$0.name] != $0.id }.map(\.name))
         facts.disk = measureDisk(broker, metaStatus, sessionStatus, now: now)
-        shards.update(counters: broker.shardTicks, now: now)
+        shards.update(counters: broker.shardProgress, now: now)
         facts.hasStalledShard = shards.stuckMilliseconds >= Self.maxShardStall
 
         let applied = context.machine.observedSequence

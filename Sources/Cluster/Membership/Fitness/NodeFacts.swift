@@ -62,7 +62,7 @@ package struct NodeFacts: Sendable, Equatable {
     package var sessions = Log()
     package var service = Service.prompt
     package var disk = Disk()
-    /// One of its shards has not finished a tick for many seconds.
+    /// One of its shards has made no progress for many seconds.
     package var hasStalledShard = false
     /// Its system clock minus the cluster's time; nil if unknown.
     package var clockSkewMilliseconds: Int64?
