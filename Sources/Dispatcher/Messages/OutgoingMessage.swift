@@ -40,8 +40,7 @@ package final class OutgoingMessage: @unchecked Sendable {
         let arena = Arena(chunkSize: 512)
         arena.admit(inputBytes: message.payload.count)
         func copy(_ bytes: Bytes) throws(EvaluationError) -> Bytes { try arena.string(copying: bytes).bytes }
-        typealias Pair = (name: Bytes, value: Bytes)
-        let pairs = try arena.allocate(Pair.self, count: message.userProperties.count)
+        let pairs = try arena.allocate((name: Bytes, value: Bytes).self, count: message.userProperties.count)
         for (index, pair) in message.userProperties.enumerated() {
             pairs[index] = (try copy(pair.name), try copy(pair.value))
         }
