@@ -36,9 +36,6 @@ final class ShardContext {
     /// The node is shutting down.
     private(set) var isDraining = false
 
-    /// Counts timer ticks and handled mailbox records. Other threads read it to find a stalled shard.
-    let progress = Counter()
-
     private let time: any TimeSource
     private let nodeIdentity: UInt64
     private var lastMessageNumber: UInt64

@@ -15,6 +15,9 @@ struct Counter: ~Copyable {
 
 /// What one shard has counted since it started; the node adds the shards up. Names as EMQX's metrics.
 final class ShardCounters: Sendable {
+    /// Stands still only if the shard is stalled. It counts packets, messages and mailbox records besides timer ticks,
+    /// because with a burst for many subscribers, one tick can take longer than the stall timeout.
+    let progress = Counter()
     let bytesReceived = Counter()
     let bytesSent = Counter()
     private let packetsReceived = InlineArray<16, Counter> { _ in Counter() }
@@ -87,7 +90,10 @@ final class ShardCounters: Sendable {
     let willsDenied = Counter()
 
     @inline(__always)
-    func received(_ type: PacketType) { packetsReceived[Int(type.rawValue)].add(1) }
+    func received(_ type: PacketType) {
+        packetsReceived[Int(type.rawValue)].add(1)
+        progress.add(1)
+    }
 
     /// A packet was malformed or refused.
     func failed(_ type: PacketType) { packetsFailed[Int(type.rawValue)].add(1) }
@@ -97,8 +103,6 @@ final class ShardCounters: Sendable {
 
     /// It will be read again.
     func putBack(_ type: PacketType) { packetsReceived[Int(type.rawValue)].add(-1) }
-
-    var messagesReceived: Int { receivedQoS0.current + receivedQoS1.current + receivedQoS2.current }
 
     @inline(__always)
     func sent(_ type: PacketType) { packetsSent[Int(type.rawValue)].add(1) }
@@ -130,7 +134,7 @@ final class ShardCounters: Sendable {
 
     /// All counts by metric name, in the order of the reference.
     var metrics: [(name: String, value: Int)] {
-        let received = messagesReceived
+        let received = receivedQoS0.current + receivedQoS1.current + receivedQoS2.current
         let sent = sentQoS0.current + sentQoS1.current + sentQoS2.current
         return [
             ("bytes.received", bytesReceived.current), ("bytes.sent", bytesSent.current),

@@ -10,8 +10,7 @@ extension BrokerNode {
         var reading = BrokerReading()
         reading.wal = persistence.store?.log
         reading.clockSkewMilliseconds = clock.skewMilliseconds
-        // With a burst of messages for many subscribers, one tick can take longer than the stall timeout.
-        reading.shardProgress = shards.map { UInt64($0.context.progress.current + $0.counters.messagesReceived) }
+        reading.shardProgress = shards.map { UInt64($0.counters.progress.current) }
         sessionLog?.addFacts(to: &reading)
         return reading
     }

@@ -213,6 +213,7 @@ final class PublishPipeline {
     }
 
     private func publishOne(_ message: Message, as handling: Handling) -> Outcome {
+        context.counters.progress.add(1)
         let outcome = resolveAndDispatch(message, as: handling)
         if outcome.storage.contains(.refused) { reportRefusal(of: message, outcome.storage) }
         return outcome
@@ -314,6 +315,7 @@ final class PublishPipeline {
     /// Delivers another node's message to this node's sessions. Rules and the retained store saw it where it was published.
     @inline(__always)
     func receiveFromNode(_ message: MessageView, route: Route) {
+        context.counters.progress.add(1)
         var publication = Publication()
         delivery.deliver(message, &publication, route: route, epoch: .max)
         if route.remoteShards != 0 { sendToShards(message, &publication, route: route) }

@@ -9,8 +9,7 @@ import RuleEngine
 /// ``endTick()``.
 ///
 /// `@unchecked Sendable`: everything belongs to the thread that runs the tick, which is the loop's own or, while that
-/// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox``, ``counters`` and
-/// ``ShardContext/progress``.
+/// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox`` and ``counters``.
 final class Shard: @unchecked Sendable {
     /// Timer ticks between sweeps of the route cache and the sticky choices.
     private static let sweepInterval = 10
@@ -241,7 +240,7 @@ final class Shard: @unchecked Sendable {
         var reader = OutboxReader(stream.bytes)
         var referenced = 0
         while let record = reader.next() {
-            context.progress.add(1)
+            counters.progress.add(1)
             switch record {
             case .bytes(let view, let epoch): pipeline.receiveFromShard(view, copy: nil, epoch: epoch)
             case .message(let message, let epoch):
@@ -261,7 +260,7 @@ final class Shard: @unchecked Sendable {
     /// Call it twice a second.
     func timerTick() {
         context.assertConfined()
-        context.progress.add(1)
+        counters.progress.add(1)
         handlers.connections.checkDeadlines()
         resumes.timerTick()
         sessions.expireDue()
