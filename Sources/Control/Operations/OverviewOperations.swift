@@ -101,12 +101,15 @@ package enum OverviewOperations {
         // Of two leaders, one is outdated.
         let hasLeader = parts.count(where: \.isLeading) == 1 || parts.allSatisfy { $0.node.sessionLog == nil }
         let hasSenders = Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
+        // A node that is starting or joining may not know yet that rows are replicated.
+        let lacksShare =
+            parts.contains { $0.share != nil } && parts.contains { $0.share == nil && $0.node.version == plane.version }
         return Overview(
             node: plane.nodeName, version: plane.version, cluster: cluster,
             missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },
             connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: total?.rows ?? sum(\.queued),
             oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: total?.deadLetters ?? sum(\.deadLetters),
-            isBacklogKnown: hasLeader && hasSenders,
+            isBacklogKnown: hasLeader && hasSenders && !lacksShare,
             archives: archives(plane), alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)),
             nodes: parts.map(\.node))
     }

@@ -202,14 +202,12 @@ final class QueueCoordinator {
         let binding = queue.binding
         let stream = binding.sharedStream
         var view = QueueView(
+            sharedStreamIDs: supervisor.streamIDs(in: shared),
             peerRows: reports.reduce(0) { $0 + ($1.key == name ? 0 : $1.value.queues[stream]?.ownRows ?? 0) })
         let conditions = logs.shared.conditions
         if let known = source(among: reports)?.queues[stream]?.shared {
             view.sharedRows = known.rows
             view.sharedBytes = known.bytes
-            if shared.isReadable, let key = shared.entry(of: stream)?.key {
-                view.sharedStreamIDs = shared.contents.streams[key]?.map(\.id) ?? []
-            }
             let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }
             if isAttended, binding.entry.action.replicates || known.rows > 0 { view.senders = known.holders }
             if !isAttended, shared.isLeading { view.unattendedRows = known.rows }

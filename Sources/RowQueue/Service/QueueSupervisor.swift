@@ -29,6 +29,8 @@ final class QueueSupervisor {
     private var sharedPause: (value: Bool?, since: Int64)?
     private var fill = SharedFill()
     private var uncountedSince: Int64?
+    /// The queue's key in the shared catalog, which outlasts edits.
+    private var catalogKey: UInt64?
 
     init(_ queue: ActionQueue, node: String) {
         self.queue = queue
@@ -104,15 +106,22 @@ final class QueueSupervisor {
         return delay
     }
 
+    /// See ``QueueView/sharedStreamIDs``.
+    func streamIDs(in shared: SharedQueues) -> [UInt64] {
+        guard shared.isReadable else { return [] }
+        catalogKey = queue.isRemoved ? nil : shared.entry(of: queue.binding.sharedStream)?.key ?? catalogKey
+        return catalogKey.flatMap { shared.contents.streams[$0] }?.map(\.id) ?? []
+    }
+
     /// Cores report a queue by its action's version, so after an edit there is no count until the shared catalog, the
     /// leader and this node have the same one. The rows exist all the same.
     func carrySharedSize(into view: inout QueueView, now: Int64) {
         guard view.sharedRows == nil, !queue.isRemoved else { return uncountedSince = nil }
         let since = uncountedSince ?? now
         uncountedSince = since
-        guard now - since < Self.maxUncounted, case let rows = queue.sharedRows, rows > 0 else { return }
-        view.sharedRows = rows
-        view.sharedBytes = queue.view.sharedBytes
+        guard now - since < Self.maxUncounted, case let last = queue.view, last.sharedRows ?? 0 > 0 else { return }
+        view.sharedRows = last.sharedRows
+        view.sharedBytes = last.sharedBytes
     }
 
     /// Tells the node's publishers how full the replicated rows make the buffer.
