@@ -75,7 +75,7 @@ def test_an_unrendered_row_survives_a_kill_and_is_replayed_once_its_action_is_re
     # A row is removed after its dead letter is stored. A kill between the two gives it another, with the same id.
     sinks = ("http:r~1", "file:r~2")
     wait_for(lambda: len({letter["id"] for letter in letters(broker)}) == 2)
-    wait_for(lambda: not any(broker.sink(sink)["queuing"] for sink in sinks))
+    wait_for(lambda: not any(broker.sink(sink)["cluster_queued"] for sink in sinks))
     found = letters(broker)
     hook_ids, file_ids = ([letter["id"] for letter in found if letter["sink"] == sink] for sink in sinks)
     assert all(len(ids) <= 2 and len(set(ids)) == 1 for ids in (hook_ids, file_ids))

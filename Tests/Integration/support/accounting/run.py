@@ -109,7 +109,7 @@ class Run:
 
     def find_drops(self, hook: Webhook, has_moved: bool) -> None:
         """The rows that never reach the receiver are the dropped ones. They must be those that the policy names."""
-        wait_for(lambda: not any(node.ask("sinks show", hook.id)["metrics"]["queuing"] for node in self.nodes))
+        wait_for(lambda: not any(node.ask("sinks show", hook.id)["cluster_queued"] for node in self.nodes))
         requests = [request for request in self.receiver.seen if request.path.startswith(f"/{hook.name}/")]
         sent = {row["uid"] for request in requests for row in rows_of(request)}
         rows = list(self.model.queues[hook])
