@@ -139,7 +139,8 @@ def test_broadcasts_of_all_producers_are_paced_and_stay_in_order(fleet):
         messages = observer.receive(1, deadline=120)
         with Client(node.port, name, clean=False) as second:
             second.send(second.publish_packet("each", json.dumps({"items": NUMBERS}), 2, identifier=1, duplicate=True))
-            second.reply(PUBREC, 1)
+            # The PUBREC follows the whole burst, so it has the deadline of a burst.
+            second.until(lambda: (PUBREC, 1) in second.replies, deadline=120)
             second.publish("orders", "order", qos=1)
     messages += observer.receive(BURST, deadline=120)
     assert [message.payload.decode() for message in messages] == [*NUMBERS, "order"]
@@ -191,7 +192,7 @@ def test_a_qos_2_message_with_queued_broadcasts_is_published_once_after_a_change
             messages = observer.receive(1, deadline=120)
             with wait_for(reconnect, 120, "a CONNACK") as second:
                 second.send(second.publish_packet("each", array, 2, identifier=1, duplicate=True))
-                second.reply(PUBREC, 1)
+                second.until(lambda: (PUBREC, 1) in second.replies, deadline=120)
                 second.publish("orders", "order", qos=1)
         messages += observer.receive(BURST, deadline=120)
     assert [message.payload.decode() for message in messages] == [*NUMBERS, "order"]
