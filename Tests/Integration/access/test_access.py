@@ -14,6 +14,7 @@ import pytest
 from support.access import BUILT_IN, acl, connack, suback, token
 from support.broker import free_port, run_sluice
 from support.certificates import make_certificates
+from support.live_files import stored_bytes
 from support.mqtt import (CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text,
                           unique)
 from support.tls import TLSClient, trusting
@@ -866,7 +867,7 @@ def test_a_token_that_stands_for_the_user_name_is_shown_to_nobody(sluice, client
     everything = broker.output + shown + "".join(m.payload.decode() for m in [*told, *watcher.messages])
     for secret in (ann, nobody, stranger):
         assert secret not in everything and secret.split(".")[2] not in everything
-    stored = b"".join(path.read_bytes() for path in broker.data.rglob("*") if path.is_file())
+    stored = stored_bytes(broker.data)
     assert ann.encode() not in stored
 
 

@@ -12,6 +12,7 @@ import pytest
 from support.api import API, PASSWORD, ROLES, Tail, basic, brokers, secret, serve, serve_cluster
 from support.broker import free_port, run_sluice
 from support.cluster import wait_for_nodes
+from support.live_files import stored_bytes
 from support.waiting import wait_for
 
 OPEN_ROUTES = {
@@ -204,7 +205,7 @@ def test_tokens_keys_and_logouts_hold_on_every_node_and_after_a_restart(sluice, 
     if clustered:
         wait_for_nodes(nodes, 3)
     check()
-    stored = b"".join(path.read_bytes() for path in nodes[-1].data.rglob("*") if path.is_file())
+    stored = stored_bytes(nodes[-1].data)
     assert PASSWORD.encode() not in stored and made["api_secret"].encode() not in stored
 
 

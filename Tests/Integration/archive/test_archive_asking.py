@@ -12,6 +12,7 @@ from support.api import brokers, serve
 from support.archive import BINARY, COLUMNS, PUBLISHED, archives, background, command, folder, parse, payload, query
 from support.broker import run_sluice
 from support.cluster import cores
+from support.live_files import stored_bytes
 from support.mqtt import Client
 from support.waiting import HANG_TIMEOUT, wait_for
 
@@ -152,7 +153,7 @@ def test_redacted_parts_reach_no_file_and_a_replay_warns(sluice, client):
     assert [row["payload"] for row in rows] == ['{"a":1.10,"in":{}}', "plain", '{"b": 2}']
     assert [json.loads(row["detail"] or "{}").get("redacted") for row in rows] == [True, True, None]
     assert json.loads(rows[1]["detail"])["pub_props"]["User-Property"] == {"k": "v"}
-    assert [path for path in broker.data.rglob("*") if path.is_file() and b"s3cret" in path.read_bytes()] == []
+    assert b"s3cret" not in stored_bytes(broker.data)
     assert "2 messages were redacted" in command(broker, "archive", "replay", "--to-topic", "t").stdout
 
 

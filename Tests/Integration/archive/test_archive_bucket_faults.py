@@ -6,6 +6,7 @@ import pytest
 
 from support.archive import command, finished_files, folder, parse, query
 from support.cluster import alarms
+from support.live_files import matching
 from support.s3 import ENVIRONMENT, SmallS3, uploading
 from support.waiting import wait_for
 
@@ -36,7 +37,7 @@ def row_keys(s3) -> list[str]:
 
 
 def markers(broker) -> list:
-    return sorted(folder(broker).glob("date=*/*/.*.uploaded"))
+    return matching(folder(broker), "date=*/*/.*.uploaded")
 
 
 def alarm_text(broker) -> str:

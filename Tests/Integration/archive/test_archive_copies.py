@@ -10,6 +10,7 @@ import pytest
 from support.api import serve_cluster
 from support.archive import archives, command, finished_files, folder, parse, query, steps, trace, wait_until_written
 from support.cluster import KEEPING, cores, join, name, status, wait_for_nodes
+from support.live_files import matching
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
@@ -192,7 +193,7 @@ def test_retention_deletes_copies_and_they_do_not_come_back(cluster, client, ret
     for node in (first, second):
         node.write_rules("archive.yaml", archives(flow={**FLOW, "retention": retention})["archive.yaml"])
     first.ask("rules reload")
-    wait_for(lambda: not [path for node in (first, second) for path in node.data.glob("archive*/flow/date=*")])
+    wait_for(lambda: not [path for node in (first, second) for path in matching(node.data, "archive*/flow/date=*")])
     result = command(second, "archive", "query")
     assert (result.stdout, "retention has deleted rows of flow up to" in result.stderr) == ("", True)
     assert "Retention deleted archive files." in first.output

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 from .broker import binary, run_sluice, to_yaml
+from .live_files import matching
 from .waiting import HANG_TIMEOUT
 
 COLUMNS = {
@@ -37,7 +38,7 @@ def folder(broker, name="flow") -> Path:
 
 def finished_files(directory: Path) -> list[Path]:
     """The visible files, the oldest first."""
-    return sorted(directory.glob("date=*/node=*/[!.]*"))
+    return matching(directory, "date=*/node=*/[!.]*")
 
 
 def parse(text: str) -> list[dict]:
