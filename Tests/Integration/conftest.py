@@ -25,7 +25,7 @@ def pytest_sessionstart(session):
 
 
 @pytest.fixture
-def sluice():
+def sluice(request):
     """Starts brokers: `sluice(config=…, rules={"a.yaml": "…"})`. Those still running at the end must stop on SIGTERM."""
     started: list[Sluice] = []
 
@@ -35,6 +35,8 @@ def sluice():
         return broker.start() if run else broker
 
     yield start
+    for broker in started:  # pytest shows these only for a failed test.
+        request.node.add_report_section("teardown", f"log of port {broker.port}", broker.output[-2000:])
     try:
         for broker in started:
             if broker.alive():
