@@ -103,7 +103,8 @@ def test_filters(nodes, api, fleet):
     ]:
         assert ids(api.get(path, **query)) == expected, (path, query)
     assert "count" not in api.get("clients", like_clientid="fleet")["meta"]
-    assert api.get("clients", fields="clientid,keepalive", limit=1)["data"] == [{"clientid": FLEET[0], "keepalive": KEEP_ALIVE}]
+    listing = api.get("clients", fields="clientid,keepalive", limit=1)
+    assert listing["data"] == [{"clientid": FLEET[0], "keepalive": KEEP_ALIVE}]
     for query in ({"limit": 0}, {"page": "x"}, {"cursor": "x"}, {"conn_state": "idle?"}):
         assert api.error("GET", "clients_v2", **query) == (400, "INVALID_PARAMETER"), query
     assert api.error("GET", "audit", unknown=1) == (400, "INVALID_PARAMETER")
