@@ -19,7 +19,7 @@ struct Handover {
     private static let editFlush: Int64 = 5 * .second
     private static let removalFlush: Int64 = 30 * .second
 
-    /// When the change began.
+    /// When the edit, removal or stop began.
     private var since: Int64?
     private var hasFlushed = false
     private var quiescingSince: Int64?
@@ -64,14 +64,20 @@ struct Handover {
         return .flush(ignoresPause: losesRows)
     }
 
-    /// - Returns: when the writes that are still running are cancelled. A receiver that hangs may be the reason for an edit.
+    /// A cancelled write is sent again, so it gets time to finish unless the receiver may be the reason for the change. A lease
+    /// moves for that reason only if the receiver is unreachable.
+    /// - Returns: when the writes that are still running are cancelled.
     mutating func quiesce(
-        for orders: WorkerControl.Orders, running version: SinkVersion, isConnected: Bool, _ now: Int64
+        for orders: WorkerControl.Orders, running version: SinkVersion, _ receiver: ReceiverMonitor, _ now: Int64
     ) -> Int64 {
-        let since = quiescingSince ?? now
-        quiescingSince = since
-        let isPatient = isConnected && orders.version.destination == version.destination
-        return min(since + (isPatient ? 10 : 1) * .second, orders.stopAt ?? .max)
+        let start = quiescingSince ?? now
+        quiescingSince = start
+        let isLeaseChange = since == nil
+        let isPatient =
+            isLeaseChange
+            ? !receiver.isUnreachable
+            : receiver.connection == .connected && orders.version.destination == version.destination
+        return min(start + (isPatient ? 10 : 1) * .second, orders.stopAt ?? .max)
     }
 
     mutating func endQuiescing() { quiescingSince = nil }

@@ -10,7 +10,7 @@ struct WorkerReporter {
     private var logger: Logger
     private var sinkID = ""
     private var onLoss: (@Sendable (LostRows) -> Void)?
-    private var receiver = ReceiverMonitor()
+    private(set) var receiver = ReceiverMonitor()
     private var losses = LossMonitor()
     private var refusals = RefusalMonitor()
     private var unaffected = UnaffectedMonitor()

@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 
 import pytest
 
@@ -311,3 +312,24 @@ def test_busy_queues_spread_over_the_cores_and_leave_a_drained_one(cluster, clie
     outage.status = 200
     wait_for_rows(outage, {name: list(range(30)) for name in names})
     assert [nodes[2].sink(name)["success"] for name in names] == [0, 0, 0]
+
+
+def test_a_planned_move_waits_for_the_first_response(cluster, client, faulty_receiver):
+    """Until that response the action is `connecting`, which is no reason to cancel the request."""
+    is_moving = threading.Event()
+
+    def answer_slowly(request, number):
+        if number == 0:
+            is_moving.wait(30)
+            time.sleep(4)
+
+    receiver = faulty_receiver(answer_slowly)
+    nodes = cores(cluster, "a", "b", "c", rules=rule_file(rule("hook", receiver.url)))
+    publisher = client(nodes[0], "c")
+    publish(publisher, [0, 1])
+    publisher.disconnect()
+    wait_for(lambda: receiver.seen)
+    holder(nodes, 2).ctl("node", "drain")
+    is_moving.set()
+    wait_for(lambda: total(nodes, "success") == 2)
+    assert [rows(request) for request in receiver.seen] == [[("c", 0)], [("c", 1)]]
