@@ -6,6 +6,7 @@ make bench-jobs BENCH_ARGS="session-paced webhook"
 """
 
 import contextlib
+import functools
 import json
 import statistics
 import subprocess
@@ -21,6 +22,7 @@ from webhooks import TOOLS, cpu_seconds, delivered, receiver
 from support.broker import Sluice
 from support.cluster import starter, wait_for_nodes
 from support.mqtt import Client
+from support.operations import Refused
 from support.waiting import wait_for
 
 RUNS = 3
@@ -60,6 +62,17 @@ def webhook_rules(url: str, batch: int) -> dict[str, str]:
     return {"bench.yaml": json.dumps({"version": 1, "rules": {"r": rule}})}
 
 
+def try_join(node: Any, core: Any) -> bool:
+    """Valgrind translates code when it first runs, so the first handshake can exceed the 5 s that a join allows."""
+    try:
+        node.ask("cluster join", core.mesh, timeout=60)
+    except Refused as error:
+        if "no node responds" not in str(error):
+            raise
+        return False
+    return True
+
+
 @contextlib.contextmanager
 def sluice(
     count: int, rules: dict[str, str] | None = None, replicants: int = 0, **options: Any
@@ -80,7 +93,7 @@ def sluice(
         with ThreadPoolExecutor(max(1, replicants)) as pool:
             nodes += pool.map(lambda n: member(f"replicant{n}", role="replicant"), range(replicants))
         for node in nodes[1:]:
-            node.ask("cluster join", nodes[0].mesh, timeout=60)
+            wait_for(functools.partial(try_join, node, nodes[0]), 120, "a response from the first core")
         wait_for_nodes(nodes, count)
         yield nodes
 
