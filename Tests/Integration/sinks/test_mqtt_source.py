@@ -10,7 +10,7 @@ from support.broker import free_port, merge, run_sluice, to_yaml
 from support.cluster import alarms, cores
 from support.killing import Publisher
 from support.mosquitto import Mosquitto
-from support.mqtt import packet, text
+from support.mqtt import encode_properties, packet, text
 from support.mqtt_cloud import Cloud
 from support.servers import FAST, wait_for_alarm
 from support.waiting import wait_for
@@ -200,13 +200,15 @@ def test_a_lost_session_is_reported_after_a_restart_of_either_side(sluice, closi
     wait_for(lambda: "lost its session), received=0, sessions_lost=2" in broker.ctl("sources", "list").stdout)
 
 
-def test_an_invalid_property_is_removed(sluice, client, remote):
-    action = {"republish": {"topic": "local", "payload": "${pub_props}", "qos": 1}}
-    broker = sluice(rules=rules(remote, action, connector={"proto_ver": "v5"}))
+def test_an_invalid_property_is_removed(sluice, client, closing):
+    """Debian 12's Mosquitto forwards a response topic with a wildcard. Debian 13's refuses it, so a mock sends it."""
+    properties = encode_properties({0x08: "reply/#", 0x03: "text/plain"})
+    cloud = closing(Cloud(greeting=packet(3, 2, text("down/a") + bytes([0, 1]) + properties + b"1"), level=5))
+    action = {"republish": {"topic": "local", "payload": "${pub_props}", "qos": 1, "retain": True}}
+    broker = sluice(rules=rules(cloud, action, connector={"proto_ver": "v5"}))
+    wait_for(lambda: cloud.acknowledged == [1])
     reader = client(broker)
     reader.subscribe("local", qos=1)
-    wait_for_status(broker)
-    client(remote, version=5).publish("down/a", "1", qos=1, properties={0x08: "reply/#", 0x03: "text/plain"})
     assert json.loads(reader.message().payload) == {"Content-Type": "text/plain", "User-Property": {}}
     broker.wait_for_output("removed an invalid property")
 
