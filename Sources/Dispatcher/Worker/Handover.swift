@@ -64,17 +64,18 @@ struct Handover {
         return .flush(ignoresPause: losesRows)
     }
 
-    /// A cancelled write is sent again, so it gets time to finish unless the receiver may be the reason for the change. A lease
-    /// moves for that reason only if the receiver is unreachable.
+    /// A cancelled write is sent again, so it gets time to finish unless the receiver may be the reason for the change. A planned
+    /// move has that reason only if the receiver is unreachable.
+    /// - Parameter isHandedOver: the next sender waits for this one.
     /// - Returns: when the writes that are still running are cancelled.
     mutating func quiesce(
-        for orders: WorkerControl.Orders, running version: SinkVersion, _ receiver: ReceiverMonitor, _ now: Int64
+        for orders: WorkerControl.Orders, running version: SinkVersion, _ receiver: ReceiverMonitor,
+        isHandedOver: Bool, _ now: Int64
     ) -> Int64 {
         let start = quiescingSince ?? now
         quiescingSince = start
-        let isLeaseChange = since == nil
         let isPatient =
-            isLeaseChange
+            isHandedOver && since == nil
             ? !receiver.isUnreachable
             : receiver.connection == .connected && orders.version.destination == version.destination
         return min(start + (isPatient ? 10 : 1) * .second, orders.stopAt ?? .max)

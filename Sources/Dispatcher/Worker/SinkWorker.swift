@@ -204,7 +204,8 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         inbox.withBuffer { $0.withdrawStored() }
         takeDrops(for: run, now)
         run.settle()
-        let end = handover.quiesce(for: orders, running: version, reporter.receiver, now)
+        let end = handover.quiesce(
+            for: orders, running: version, reporter.receiver, isHandedOver: run.lease.isHandedOver, now)
         // Another core may be sending the rows of an expired lease.
         guard run.runningWrites == 0 && !run.isSettling || now >= end || run.lease.isExpired else {
             return min(end, run.router.nextWake)

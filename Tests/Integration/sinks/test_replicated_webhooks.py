@@ -329,7 +329,9 @@ def test_a_planned_move_waits_for_the_first_response(cluster, client, faulty_rec
     publish(publisher, [0, 1])
     publisher.disconnect()
     wait_for(lambda: receiver.seen)
-    holder(nodes, 2).ctl("node", "drain")
+    drained = holder(nodes, 2)
+    drained.ctl("node", "drain")
     is_moving.set()
+    wait_for(lambda: drained.ask("sinks show", SINK).get("sender") not in (None, node_name(drained)))
     wait_for(lambda: total(nodes, "success") == 2)
     assert [rows(request) for request in receiver.seen] == [[("c", 0)], [("c", 1)]]
