@@ -8,6 +8,9 @@ struct DistinctSearch {
     /// A page with this many rows is not filled up to its limit.
     private static let enoughRows = 1000
     private static let budget = Duration.seconds(1)
+    /// While all nodes return full pages, this many requests beyond the cursor are made whatever the time. Otherwise the
+    /// repeats of a burst would use up a busy node's budget, and the next page would have to read them again.
+    private static let untimedRequests = 8
 
     let search: (ArchiveOperations.Search) throws -> ArchivePages
 
@@ -24,15 +27,21 @@ struct DistinctSearch {
         var latest = found
         var repeats = RepeatedEvents()
         var result = ArchivePage()
+        var requests = 0
         while true {
             var page = ArchivePage(merging: latest.pages, limit: request.limit, order: order)
+            let isSlow = !latest.missing.isEmpty || page.matches.count < request.limit && !page.hasMaxBytes
             page.matches = page.matches.filter { !repeats.isRepeat($0) && isWanted($0) && isNew($0.position) }
             result.append(page, order)
             guard let next = page.next else { break }
-            let isFull = result.matches.count >= min(wanted.limit, Self.enoughRows) || result.hasMaxBytes
-            if isNew(next), isFull || .now > deadline { break }
+            if isNew(next) {
+                requests += 1
+                if result.matches.count >= min(wanted.limit, Self.enoughRows) || result.hasMaxBytes { break }
+                if isSlow || requests >= Self.untimedRequests, .now > deadline { break }
+            } else {
+                request.limit = min(4 * request.limit, Window.maxLimit)
+            }
             request.after = next
-            if !isNew(next) { request.limit = min(4 * request.limit, Window.maxLimit) }
             latest = try search(request)
             found.addAbsences(of: latest)
         }
