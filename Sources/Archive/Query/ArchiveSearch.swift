@@ -22,6 +22,14 @@ package struct ArchiveSearch {
         _ = try (RowMatcher(filter), RowStatement(filter, resources))
     }
 
+    /// Searches have a low priority, so on a busy node the budget can pass before much has been read. Ending a page then
+    /// only adds requests. A search of a bucket gets no extra time, since it waits for the network.
+    private func extraTime(for page: ArchivePage) -> Duration {
+        let isLocal = sources.scope?.objects.isEmpty ?? true
+        let frames = page.statistics.scannedFrames + page.statistics.skippedFrames
+        return isLocal && frames < 200 && page.statistics.scannedRows < 20_000 ? budget * 9 : .zero
+    }
+
     /// The first matches after a position, by time. Rows in a file are only nearly sorted, so frames are read by their earliest
     /// (or latest) row, and a match is final when no unread frame can hold one that precedes it.
     package func page(
@@ -35,7 +43,7 @@ package struct ArchiveSearch {
         var queue = try FrameQueue(filter, order, reader: reader)
         var (bytes, firstRank, trimAt) = (0, Int64?.none, limit)
         while let rank = queue.rank, rank <= opener.page.next.map({ order.rank($0.time) }) ?? .max {
-            if let firstRank, rank > max(start, firstRank), ContinuousClock.now > deadline {
+            if let firstRank, rank > max(start, firstRank), .now > deadline + extraTime(for: opener.page) {
                 opener.page.next = order.boundary(before: rank)
                 break
             }

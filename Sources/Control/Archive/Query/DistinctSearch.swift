@@ -8,9 +8,10 @@ struct DistinctSearch {
     /// A page with this many rows is not filled up to its limit.
     private static let enoughRows = 1000
     private static let budget = Duration.seconds(1)
-    /// While all nodes return full pages, this many requests beyond the cursor are made whatever the time. Otherwise the
-    /// repeats of a burst would use up a busy node's budget, and the next page would have to read them again.
-    private static let untimedRequests = 8
+    /// For the first requests beyond the cursor, while their results are full. Otherwise the repeats of a burst would use
+    /// up a busy node's budget, and the next page would have to read them again.
+    private static let extendedBudget = Duration.seconds(10)
+    private static let maxExtendedRequests = 8
 
     let search: (ArchiveOperations.Search) throws -> ArchivePages
 
@@ -18,7 +19,7 @@ struct DistinctSearch {
     func page(
         _ wanted: ArchiveOperations.Search, where isWanted: (ArchivePage.Match) -> Bool = { _ in true }
     ) throws -> ArchivePages {
-        let (order, deadline) = (wanted.order ?? .oldest, ContinuousClock.now + Self.budget)
+        let (order, start) = (wanted.order ?? .oldest, ContinuousClock.now)
         func isNew(_ position: ArchivePosition) -> Bool { wanted.after.map { order.precedes($0, position) } ?? true }
         var request = wanted
         request.after = wanted.after.map(order.start(ofMillisecondAt:))
@@ -30,14 +31,15 @@ struct DistinctSearch {
         var requests = 0
         while true {
             var page = ArchivePage(merging: latest.pages, limit: request.limit, order: order)
-            let isSlow = !latest.missing.isEmpty || page.matches.count < request.limit && !page.hasMaxBytes
+            let isFull = page.matches.count >= request.limit || page.hasMaxBytes
             page.matches = page.matches.filter { !repeats.isRepeat($0) && isWanted($0) && isNew($0.position) }
             result.append(page, order)
             guard let next = page.next else { break }
             if isNew(next) {
                 requests += 1
                 if result.matches.count >= min(wanted.limit, Self.enoughRows) || result.hasMaxBytes { break }
-                if isSlow || requests >= Self.untimedRequests, .now > deadline { break }
+                let budget = isFull && requests < Self.maxExtendedRequests ? Self.extendedBudget : Self.budget
+                if .now - start > budget { break }
             } else {
                 request.limit = min(4 * request.limit, Window.maxLimit)
             }
