@@ -368,7 +368,7 @@ sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills a
 	@scripts/setup.sh build test
 	$(SWIFT) build --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER) --product sluice
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
-	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 DURABILITY_ROUNDS=3 \
+	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 CHURN_COPIES=5 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
 	    $(PYTEST) Tests/Integration/load/test_bad_company.py Tests/Integration/durability/test_durability.py Tests/Integration/load/test_changes_under_load.py \
 	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)

@@ -22,6 +22,8 @@ from support.waiting import wait_for
 
 PATIENCE = 60
 NOT_FOUND = 4
+# Of each message in a burst. With a sanitizer, a burst of 50 each can occupy a shard for longer than a command waits.
+COPIES = int(os.environ.get("CHURN_COPIES", 50))
 KEPT = {"version": 5, "clean": False, "properties": {0x11: 600}, "timeout": PATIENCE}
 EVENTS = ["message_delivered", "message_acked", "message_dropped", "delivery_dropped", "client_connected", "client_disconnected",
           "session_subscribed", "session_unsubscribed", "client_check_authz_complete"]
@@ -41,7 +43,7 @@ class Commotion:
 
     def flood(self, chance):
         flooder = chance.choice(self.flooders)
-        flooder.send(b"".join(flooder.publish_packet(f"noise/{chance.randrange(8)}", b'{"n":%d}' % n) * 50 for n in range(40)))
+        flooder.send(b"".join(flooder.publish_packet(f"noise/{chance.randrange(8)}", b'{"n":%d}' % n) * COPIES for n in range(40)))
         flooder.ping()
 
     def count(self, chance):
