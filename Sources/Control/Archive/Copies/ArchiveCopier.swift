@@ -173,11 +173,13 @@ final class ArchiveCopier: Sendable {
 
     private func listing() throws(ArchiveError) -> (report: NodeReport, files: [ListedFile]) {
         // Before the files, so that a final report has them all.
-        let (isFinal, leavesUntil) = try state.withLock { state throws(ArchiveError) in
+        let (isFinal, leavesUntil, time) = try state.withLock { state throws(ArchiveError) in
             if state.instance == nil { state.instance = try loadInstance() }
-            return (state.isFinal, state.leavesUntil)
+            return (state.isFinal, state.leavesUntil, cluster.runtime.read().wall)
         }
         var listing = try archive.listing(identity)
+        // Other nodes keep the latest report, so a final one must be later than any that another thread has begun.
+        listing.report.time = isFinal ? time + 1 : time
         listing.report.isFinal = isFinal
         listing.report.defaultCopies = CopyCount.standard(voters: cluster.store.state.plannedVoters)
         listing.report.isLeaving = leavesUntil.map { .now < $0 } ?? false
