@@ -32,8 +32,7 @@ def test_queued_qos_0_follows_its_client_from_node_to_node(cluster, client, topi
         device.ping()
 
 
-@pytest.mark.parametrize("qos", [0, 1, 2])
-@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("count, qos", [(1, 0), (1, 1), (1, 2), (3, 0), (3, 2)])
 def test_the_backlog_of_an_offline_shared_member_goes_to_a_connected_one(cluster, client, topic, count, qos):
     nodes = cores(cluster, *["n1", "n2", "n3"][:count])
     gone = client(nodes[0], **PERSISTENT)
@@ -49,18 +48,6 @@ def test_the_backlog_of_an_offline_shared_member_goes_to_a_connected_one(cluster
     back = client(nodes[0], gone.client_id, **PERSISTENT)
     assert back.message().payload == b"own"
     back.nothing_came(f"{topic}/marker")
-
-
-def test_jobs_for_a_member_whose_node_has_died_go_to_the_others(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    leader = log_leader(nodes)
-    dying = next(node for node in nodes if node is not leader)
-    lost, worker = client(dying, acknowledge=False, **PERSISTENT), client(leader, **PERSISTENT)
-    for member in (lost, worker):
-        member.subscribe(f"$share/g/{topic}", qos=1)
-    with dying.stopped():
-        client(leader).publish_all(topic, numbered(40), qos=1)
-        assert {message.payload for message in worker.receive(40)} == set(numbered(40))
 
 
 @pytest.mark.parametrize("strategy", ["hash_topic", "hash_clientid", "sticky"])

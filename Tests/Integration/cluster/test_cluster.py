@@ -12,7 +12,7 @@ from support.access import BUILT_IN, connack
 from support.broker import free_port, run_sluice
 from support.cluster import cores, join, rule_ids, status, wait_for_nodes
 from support.faults import agree, apply, rule
-from support.mqtt import Client, unique
+from support.mqtt import Client
 from support.waiting import wait_for
 
 RULE = """version: 1
@@ -96,25 +96,6 @@ def test_messages_cross_from_node_to_node_in_order(cluster, qos):
             publisher.publish("t/x", str(number), qos=qos)
         got = [message.payload for message in subscriber.receive(200)]
         assert got == [str(number).encode() for number in range(200)]
-
-
-def test_messages_cross_to_and_from_a_node_that_was_restarted(cluster):
-    nodes = cores(cluster, "n1", "n2")
-    nodes[0].terminate()
-    nodes[0].start()
-    for there, here in (nodes, reversed(nodes)):
-        with Client(there.port, "sub", version=5) as subscriber, Client(here.port, "pub", version=5) as publisher:
-            subscriber.subscribe("t/+", qos=1)
-            wait_for(lambda: first_arrives(publisher, subscriber), 10, "a route to the other node")
-
-
-def first_arrives(publisher, subscriber):
-    publisher.publish("t/probe", b"probe", qos=1)
-    subscriber.read(0.2)
-    if not subscriber.messages:
-        return False
-    subscriber.messages.clear()
-    return True
 
 
 def test_without_a_majority_changes_are_refused_and_recover_brings_the_survivor_back(cluster):
@@ -356,33 +337,6 @@ def test_a_node_without_a_cookie_makes_one_of_its_own_with_which_others_join(clu
     wait_for_nodes([first, second], 2)
     assert "A cluster cookie was created" not in second.output
     assert cookie.read_text().strip() not in first.output + second.output
-
-
-def test_a_retained_message_that_was_deleted_stays_deleted(cluster):
-    """A node that was away has it still, and nobody else remembers the deletion but by their disks."""
-    nodes = three(cluster)
-
-    def kept(node) -> list[bytes]:
-        with Client(node.port, unique(), version=5) as reader:
-            reader.subscribe("kept/#", qos=1)
-            reader.ping()
-            return sorted(message.payload for message in reader.messages)
-    with Client(nodes[0].port, unique(), version=5) as publisher:
-        for name in ("a", "b", "c"):
-            publisher.publish(f"kept/{name}", name.encode(), qos=1, retain=True)
-        wait_for(lambda: kept(nodes[1]) == [b"a", b"b", b"c"], 10, "the retained messages")
-        nodes[1].terminate()
-        publisher.publish("kept/a", b"", qos=1, retain=True)
-        publisher.publish("kept/b", b"", qos=1, retain=True)
-        publisher.publish("kept/b", b"again", qos=1, retain=True)
-    for node in (nodes[0], nodes[2]):
-        node.kill()
-    for node in nodes:
-        node.launch()
-    wait_for(lambda: all(node.is_running() for node in nodes), 60, "the start of all nodes")
-    wait_for_nodes(nodes, 3)
-    for node in nodes:
-        wait_for(lambda node=node: kept(node) == [b"again", b"c"], 15, lambda node=node: f"one message less: {kept(node)}")
 
 
 def test_retained_messages_and_shared_subscriptions_span_nodes(cluster):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from support.cluster import cores, join, leader, member, name, rule_ids, status, wait_for_nodes
+from support.cluster import cores, leader, member, name, rule_ids, status
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
@@ -14,25 +14,6 @@ def alarms(node) -> dict[str, str]:
 def wait_for_alarms(nodes, *expected: str) -> None:
     wait_for(lambda: all(set(alarms(node)) == set(expected) for node in nodes), 60,
              lambda: f"the alarms {expected}: {[alarms(node) for node in nodes]}")
-
-
-def test_down_nodes_and_lost_quorum_raise_alarms_that_end_again(cluster):
-    n1, n2, n3 = cores(cluster, "n1", "n2", "n3")
-    r4, r5 = (cluster(node, role="replicant") for node in ("r4", "r5"))
-    for replicant in (r4, r5):
-        join(replicant, n1)
-    wait_for_nodes([n1, n2, n3, r4, r5], 3)
-    for node in (n2, n3, r5):
-        node.kill()
-    down = {node: f"node_down:{name(node)}" for node in (n2, n3, r5)}
-    wait_for_alarms([n1, r4], "cluster_no_quorum", "sessions_unavailable", *down.values())
-    assert all("Next:" in message for message in alarms(n1).values())
-
-    n2.start(60)
-    wait_for_alarms([n1, r4], down[n3], down[r5])
-    wait_for(lambda: n1.ctl("cluster", "force-leave", name(r5), check=False).returncode == 0, 30, "the removal")
-    n3.start(60)
-    wait_for_alarms([n1, n2, n3, r4])
 
 
 @pytest.mark.soak

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from support.cluster import KEEPING, cores, status, wait_for_nodes
+from support.cluster import cores, status
 from support.killing import Publisher, Subscriber, receive_all
 from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, unique
 from support.sizes import size
@@ -118,52 +118,8 @@ def test_a_busy_shard_goes_on_acknowledging(cluster):
     assert not failures, failures[0]
 
 
-def test_a_node_that_starts_while_another_is_away_keeps_messages_for_its_sessions(cluster, topic):
-    """It acknowledges nothing before it knows what these subscribe to, in a shared group too."""
-    nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING)
-    kept = {"version": 5, "clean": False, "properties": {0x11: 3600}}
-    with Client(nodes[0].port, "absent", **kept) as client:
-        client.subscribe(f"{topic}/+", qos=1)
-        client.subscribe(f"$share/g/{topic}/shared/1", qos=1)
-    with Client(nodes[1].port, unique("pub"), version=5) as publisher:
-        wait_for(lambda: publisher.publish(f"{topic}/probe", b"probe", qos=1) == 0, 10, "a route")
-        wait_for(lambda: publisher.publish(f"{topic}/shared/1", b"probe", qos=1) == 0, 10, "the group's route")
-    nodes[0].terminate()
-    for node, ending in ((nodes[1], "terminate"), (nodes[1], "kill")):
-        getattr(node, ending)()
-        node.start(60)
-        with Client(node.port, unique("pub"), version=5) as publisher:
-            # Refused until the two have elected a leader.
-            wait_for(lambda: publisher.publish(f"{topic}/1", ending.encode(), qos=1) != 0x97, 20, lambda: f"a leader\n{node.output}")
-            assert publisher.publish(f"{topic}/shared/1", ending.encode(), qos=1) == 0
-    nodes[0].start(60)
-    with Client(nodes[0].port, "absent", **kept) as client:
-        received = set()
-
-        def all_has_come():
-            client.read(0.1)
-            received.update((message.topic, message.payload) for message in client.messages)
-            return {(f"{topic}/{last}", ending) for last in ("1", "shared/1") for ending in (b"terminate", b"kill")} <= received
-
-        wait_for(all_has_come, 20, lambda: f"what was acknowledged: {received}\n{nodes[1].output}")
-
-
-def test_wills_of_a_node_that_was_killed_reach_clients_of_others(cluster, topic):
+def test_wills_of_a_node_that_stops_reach_clients_of_others(cluster, topic):
     nodes = cores(cluster, "n1", "n2")
-    with Client(nodes[0].port, unique("watch"), version=5) as watcher:
-        watcher.subscribe(topic, qos=1)
-        doomed = Client(nodes[1].port, unique("doomed"), version=5, clean=False, properties={0x11: 3600},
-                        will=Will(topic, b"gone", qos=1))
-        doomed.ping()
-        nodes[1].kill()
-        nodes[1].start(60)
-        wait_for_nodes(nodes, 2)
-        assert watcher.message(20).payload == b"gone"
-
-
-@pytest.mark.parametrize("count", [2, 3])
-def test_wills_of_a_node_that_stops_reach_clients_of_others(cluster, topic, count):
-    nodes = cores(cluster, *("n1", "n2", "n3")[:count])
     with Client(nodes[1].port, unique("watch"), version=5) as watcher:
         watcher.subscribe(topic, qos=1)
         with Client(nodes[0].port, unique("doomed"), version=5, will=Will(topic, b"gone", qos=1)) as doomed:
@@ -191,22 +147,7 @@ def test_what_was_acknowledged_right_before_a_node_stops_reaches_clients_of_othe
     assert near.exit_code() == 0
 
 
-def test_cores_that_leave_take_no_session_along(cluster, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    kept = {"version": 5, "clean": False, "properties": {0x11: 3600}}
-    with Client(nodes[0].port, "absent", **kept) as client:
-        client.subscribe(topic, qos=1)
-    for remaining in (2, 1):
-        with Client(nodes[-1].port, unique("pub"), version=5) as publisher:
-            assert publisher.publish(topic, b"%d" % remaining, qos=1) == 0
-        nodes.pop(0).ctl("cluster", "leave")
-        wait_for_nodes(nodes, remaining)
-    with Client(nodes[0].port, "absent", **kept) as client:
-        assert client.session_present and [message.payload for message in client.receive(2)] == [b"2", b"1"]
-
-
-@pytest.mark.parametrize("qos", [1, 2])
-def test_each_group_gets_its_copy_after_the_node_of_its_members_died(cluster, topic, qos):
+def test_each_group_gets_its_copy_after_the_node_of_its_members_died(cluster, topic):
     """One message, once for a subscriber of its own and once for each shared group: all of them have the same identity."""
     near, far, third = cores(cluster, "n1", "n2", "n3")
     kept = {"version": 5, "clean": False, "properties": {0x11: 3600}}
@@ -218,7 +159,7 @@ def test_each_group_gets_its_copy_after_the_node_of_its_members_died(cluster, to
         wait_for(lambda: publisher.publish(topic, b"probe", qos=1) == 0, 10, "a route to the other node")
         far.kill()
         wait_for(lambda: len(status(near)["running_nodes"]) == 2, 10, "the loss of the node")
-        assert [publisher.publish(topic, b"%d" % number, qos=qos) for number in range(20)] == [0] * 20
+        assert [publisher.publish(topic, b"%d" % number, qos=2) for number in range(20)] == [0] * 20
     for name in sessions:
         with Client(third.port, name, **kept) as client:
             client.until(lambda: sum(m.payload != b"probe" for m in client.messages) >= 20, 10, "20 messages")

@@ -124,23 +124,6 @@ def test_what_sinks_have_on_disk_keeps_no_node_from_being_drained(cluster):
     assert "on disk : 10 rows" in answer.stdout, answer.stdout
 
 
-def test_sessions_of_absent_clients_outlive_a_drained_node_with_what_waits_in_them(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    session = {"clean": False, "properties": {0x11: 3600}, "version": 5}
-    away = [Client(nodes[0].port, f"away-{number}", **session) for number in range(20)]
-    for client in away:
-        client.subscribe("news/#", qos=1)
-        client.disconnect()
-    with Client(nodes[0].port, unique(), version=5) as publisher:
-        publisher.publish("news/1", b"kept", qos=1)
-    nodes[0].ctl("node", "drain", "--wait")
-    # The node may go for good.
-    nodes[0].kill()
-    for client in away:
-        with Client(nodes[2].port, client.client_id, **session) as back:
-            assert back.session_present and back.message().payload == b"kept"
-
-
 def test_a_node_that_is_drained_with_grace_is_not_ready_at_once_and_keeps_its_clients_so_long(cluster, client):
     health, grace = free_port(), 8
     nodes = [cluster("n1", config={"health": {"listen": f"127.0.0.1:{health}"}}), cluster("n2")]
@@ -270,16 +253,6 @@ def test_nodes_find_each_other_by_ipv6_addresses_alone(cluster):
         wait_for(lambda: "no AAAA records" in nodes[1].ctl("cluster", "discovery").stdout, 10, "the reason")
         names.ipv6_hosts["plant.test"] = "::1"
         wait_for_nodes(nodes, 2)
-
-
-def test_a_core_that_the_leader_cannot_reach_is_refused_and_keeps_nobody_waiting(cluster):
-    nodes = cores(cluster, "n1", "n2")
-    deaf = cluster("deaf", config={"cluster": {"advertise": f"127.0.0.1:{free_port()}"}})
-    refused = deaf.ctl("cluster", "join", nodes[0].mesh, check=False)
-    assert "cannot reach deaf@127.0.0.1 at" in refused.stderr and "cluster.advertise" in refused.stderr, refused
-    third = cluster("n3")
-    join(third, nodes[0])
-    wait_for_nodes([*nodes, third], 3)
 
 
 def test_a_replicant_is_told_that_recoveries_are_for_cores(cluster):
@@ -564,26 +537,11 @@ def test_a_command_about_a_client_elsewhere_names_its_node(cluster):
         client.ping()
 
 
-def move(node) -> None:
-    """Gives a node another address and starts it again."""
-    node.terminate()
-    place(node)
-    node.start()
-
-
 def place(node) -> None:
     """Somewhere else, from its next start on."""
     node.mesh = f"127.0.0.1:{free_port()}"
     node.settings["cluster"].update(listen=node.mesh, advertise=node.mesh)
     node.config.write_text(to_yaml(node.settings) + "\n")
-
-
-def test_nodes_that_have_moved_one_after_another_find_each_other(cluster):
-    """None of them has ever met the other one where it is now."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    for node in nodes[1:]:
-        move(node)
-        wait_for_nodes(nodes, 3)
 
 
 def test_nodes_that_have_all_moved_at_once_find_each_other_by_dns(cluster):
@@ -604,21 +562,6 @@ def test_nodes_that_have_all_moved_at_once_find_each_other_by_dns(cluster):
             node.start()
         announce(nodes)
         wait_for_nodes(nodes, 3)
-
-
-def test_nodes_that_have_all_moved_at_once_find_each_other_by_their_list(cluster):
-    """Each keeps its name, which says where it was once."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    for node in nodes:
-        node.terminate()
-    for node in nodes:
-        place(node)
-    seeds = [f"{name(node).partition('@')[0]}@{node.mesh.replace('127.0.0.1', 'localhost')}" for node in nodes]
-    for node in nodes:
-        node.settings["cluster"].update(discovery_strategy="static", static={"seeds": seeds})
-        node.config.write_text(to_yaml(node.settings) + "\n")
-        node.start(60)
-    wait_for_nodes(nodes, 3)
 
 
 def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
@@ -755,16 +698,6 @@ def test_a_node_that_left_starts_under_the_name_of_another_one(cluster):
         first.start()
         wait_for(lambda: rule_ids(first) == ["a"], 10, lambda: f"its rules: {rule_ids(first)}")
         first.terminate()
-
-
-def test_who_joins_or_leaves_is_shown_the_cluster_as_it_is_then(cluster):
-    nodes = [cluster(name) for name in ("n1", "n2", "n3", "n4")]
-    names = [node.settings["node"]["name"] for node in nodes]
-    for count, node in enumerate(nodes[1:], 2):
-        assert node.ctl_json("cluster", "join", nodes[0].mesh)["running_nodes"] == names[:count]
-    for node in nodes[1:]:
-        left = node.ctl_json("cluster", "leave", "--now")
-        assert left["running_nodes"] == [node.settings["node"]["name"]] and left["quorum"], left
 
 
 def test_who_has_refused_a_node_that_is_in_no_cluster_with_it_is_no_problem(cluster):

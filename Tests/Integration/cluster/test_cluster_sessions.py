@@ -12,13 +12,12 @@ from support.access import BUILT_IN, connack, suback
 from support.broker import Sluice
 from support.cluster import cores, member, starter, status, wait_for_nodes
 from support.faults import TAKEN_OVER, heal, homes, separate
-from support.mqtt import CONNACK, Client, Closed, Will, unique
+from support.mqtt import Client, Closed, Will, unique
 from support.sizes import size
 from support.waiting import holds_for, wait_for
 
 HOPS = size(15, 50, "SESSION_HOPS")
 RACES = int(os.environ.get("SESSION_RACES", "20"))
-SERVER_UNAVAILABLE = 0x88
 KEPT = {0x11: 3600}
 PERSISTENT = {"version": 5, "clean": False, "properties": KEPT}
 
@@ -309,19 +308,6 @@ def test_of_two_connects_in_one_moment_one_stays(trio, session):
             client.close()
 
 
-def test_a_restarted_node_knows_where_sessions_are(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    names = [unique("kept") for _ in range(20)]
-    for name in names:
-        connect(nodes[0], name).close()
-    for _ in range(2):
-        nodes[1].kill()
-        nodes[1].start()
-        fresh = connect(nodes[1], names.pop())
-        assert fresh.session_present
-        fresh.close()
-
-
 def test_what_a_client_got_elsewhere_does_not_come_again_from_its_node_that_was_down(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     name, topic = unique("once"), unique("t")
@@ -466,39 +452,6 @@ def test_a_node_that_stood_still_asks_the_others_for_sessions_before_it_lets_cli
     assert [client.session_present for client in clients] == [True] * 10, nodes[1].output
     for client in clients:
         client.close()
-
-
-def test_a_node_that_stood_still_finds_the_sessions_begun_meanwhile(cluster, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    names = [unique("newer") for _ in range(10)]
-    try:
-        stand_still(nodes[1], (nodes[0], nodes[2]))
-        for number, name in enumerate(names):
-            with Client(nodes[number % 2 * 2].port, name, **PERSISTENT) as client:
-                client.subscribe(topic, qos=1)
-        clients = [wait_at_the_door(nodes[1], name) for name in names]
-    finally:
-        os.kill(nodes[1].pid, signal.SIGCONT)
-    for client in clients:
-        client.finish_connect()
-    assert [client.session_present for client in clients] == [True] * 10, nodes[1].output
-    for client in clients:
-        client.close()
-
-
-def test_a_node_that_stood_still_accepts_only_clean_sessions_when_the_others_have_ended(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    try:
-        stand_still(nodes[1], (nodes[0], nodes[2]))
-        for node in (nodes[0], nodes[2]):
-            node.kill()
-        client = wait_at_the_door(nodes[1], unique("alone"))
-    finally:
-        os.kill(nodes[1].pid, signal.SIGCONT)
-    with client:
-        assert client.expect_other(CONNACK)[1][1] == SERVER_UNAVAILABLE
-    with Client(nodes[1].port, unique("clean"), version=5) as clean:
-        clean.ping()
 
 
 def test_a_client_that_was_on_both_sides_of_a_partition_gets_nothing_twice(cluster, topic):

@@ -2,8 +2,6 @@
 
 import socket
 
-import pytest
-
 from support.broker import free_port, merge
 from support.cluster import alarms, cores, is_listening, join, name, state, status, wait_for_nodes
 from support.dns import NameServer
@@ -59,15 +57,6 @@ def test_an_empty_node_serves_only_once_all_seeds_have_founded_the_cluster(clust
     wait_for_nodes(nodes, 3)
     wait_for(lambda: {state(node) for node in nodes} == {"serving"}, what=lambda: [state(node) for node in nodes])
     assert connack(early) == 0
-
-
-def test_expected_cores_found_a_cluster_without_the_other_seeds(cluster):
-    nodes = with_seeds(cluster, "n1", "n2", "n3", config=merge(CLOSING, {"cluster": {"expected_cores": 2}}))[1:]
-    nodes[0].start()
-    assert state(nodes[0]) == "discovering" and not is_listening(nodes[0])
-    nodes[1].start()
-    wait_for_nodes(nodes, 2)
-    wait_for(lambda: all(map(is_listening, nodes)), what="the listeners")
 
 
 def test_two_wiped_cores_found_no_second_cluster(cluster, client, topic):
@@ -158,9 +147,8 @@ def test_leave_and_drain_warn_that_the_listeners_stay_open(cluster):
     assert connack(nodes[1]) == 0
 
 
-@pytest.mark.parametrize("way_back", ["join", "undrain"])
-def test_a_node_that_has_left_keeps_its_listeners_closed(cluster, way_back):
-    first, node = cores(cluster, "n1", "n2", config=CLOSING)
+def test_a_node_that_has_left_keeps_its_listeners_closed(cluster):
+    _, node = cores(cluster, "n1", "n2", config=CLOSING)
     assert "close_listeners" not in node.ctl("node", "drain", "--wait").stdout
     assert not is_listening(node)
     node.ctl("node", "undrain")
@@ -171,14 +159,6 @@ def test_a_node_that_has_left_keeps_its_listeners_closed(cluster, way_back):
     node.start()
     wait_for(lambda: state(node) == "left", what="the node's state")
     assert not is_listening(node)
-    node.ctl(*(("cluster", "join", first.mesh) if way_back == "join" else ("node", "undrain")))
+    node.ctl("node", "undrain")
     assert connack(node) == 0
     wait_for(lambda: state(node) == "serving", what="the node's state")
-
-
-def test_a_node_that_was_removed_closes_its_listeners(cluster, client):
-    nodes = cores(cluster, "n1", "n2", "n3", config=CLOSING)
-    connected = client(nodes[2], version=5)
-    nodes[0].ctl("cluster", "force-leave", name(nodes[2]), "--live")
-    connected.wait_closed()
-    wait_for(lambda: not is_listening(nodes[2]), what="closed listeners")

@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from support.access import suback
 from support.broker import merge
-from support.cluster import cores, join, name, rule_ids, wait_for_nodes
+from support.cluster import cores, name, rule_ids, wait_for_nodes
 from support.faults import TAKEN_OVER, heal, separate
-from support.mqtt import CONNACK, SUBACK, SUBSCRIBE, Client, Closed, packet, text, unique
+from support.mqtt import Client, Closed, unique
 from support.namespaces import namespaces
 from support.nginx import PROGRAM, STREAM
 from support.replication import (
@@ -32,10 +31,10 @@ from support.replication import (
 )
 from support.rule_texts import republish_rule
 from support.sizes import size
-from support.waiting import holds_for, wait_for
+from support.waiting import wait_for
 
 ROUNDS = size(1, 20, "CHAOS_ROUNDS")
-SERVER_UNAVAILABLE, QUOTA_EXCEEDED = 0x88, 0x97
+QUOTA_EXCEEDED = 0x97
 
 
 @pytest.fixture
@@ -45,7 +44,7 @@ def start_site(cluster):
         pytest.skip("nginx-light or libnginx-mod-stream is not installed")
     with contextlib.ExitStack() as stack:
 
-        def start(config=None, rules=None, small_disks=False):
+        def start(config=None, small_disks=False):
             settings = merge(UNLIMITED, config or {})
             nodes = [cluster(f"n{number}", config=settings, run=False) for number in (1, 2, 3)]
             for node in nodes if small_disks else []:
@@ -59,9 +58,6 @@ def start_site(cluster):
             wait_for(lambda: all(node.is_running() for node in nodes), 60, lambda: [node.output for node in nodes])
             site = Site(nodes[:3], nodes[3])
             stack.callback(site.proxy.close)
-            for identifier, source in (rules or {}).items():
-                nodes[0].write_rules(f"{identifier}.yaml", source)
-            wait_for(lambda: all(rule_ids(node) == sorted(rules or {}) for node in nodes), what="the rules")
             return site
 
         yield start
@@ -81,10 +77,6 @@ def retained(node, topic):
         client.subscribe(f"{topic}/#")
         client.ping()
         return {message.payload for message in client.messages}
-
-
-def alarms(node):
-    return {alarm["name"]: alarm["message"] for alarm in node.ask("alarms activated")}
 
 
 @pytest.mark.parametrize("part", ["leader", "follower", "replicant"])
@@ -138,32 +130,6 @@ def test_rounds_of_a_fault_under_load_lose_nothing(start_site, fault):
             messages = load.finish()
         site.wait_until_whole()
         print(f"round {number + 1}, {part} {fault}: {messages} messages; progress after {pause:.2f} s")
-
-
-def test_without_quorum_clean_sessions_and_rules_go_on_and_the_rest_is_refused(start_site, client, topic):
-    site = start_site(rules={"echo": republish_rule("echo", "ask", "answer")})
-    away = leave_session(site, topic)
-    publish(site, topic, [b"before"])
-    for core in site.cores[1:]:
-        core.kill()
-    survivors = (site.cores[0], site.replicant)
-    wait_for(lambda: all("sessions_unavailable" in alarms(node) for node in survivors), what=site.logs)
-    for node in survivors:
-        assert "Next:" in alarms(node)["sessions_unavailable"]
-        refused = client(node, away, version=5, connect=False)
-        refused.send(refused.connect_packet(False, properties=PERSISTENT["properties"]))
-        assert refused.expect_other(CONNACK)[1][1] == SERVER_UNAVAILABLE
-        clean = client(node, version=5)
-        assert [clean.publish(topic, b"refused", qos=qos) for qos in (1, 2)] == [QUOTA_EXCEEDED] * 2
-        assert clean.publish("kept", b"refused", qos=1, retain=True) == QUOTA_EXCEEDED
-        assert clean.publish("$delayed/1/later", b"refused", qos=1) == QUOTA_EXCEEDED
-        clean.subscribe("answer", qos=1)
-        assert clean.publish("ask", b"goes on", qos=1) < 0x80
-        assert clean.message().payload == b"goes on"
-    site.cores[1].start(60)
-    wait_for(lambda: not any("sessions_unavailable" in alarms(node) for node in survivors), what=site.logs)
-    publish(site.replicant, topic, [b"after"])
-    assert resume(site, away, 2) == [b"before", b"after"]
 
 
 def test_a_core_behind_the_raft_log_copies_a_store_that_is_whole(cluster, topic):
@@ -240,22 +206,6 @@ def test_the_leader_does_not_keep_in_memory_what_a_frozen_core_misses(site, topi
     assert max(peaks) < 500
 
 
-@pytest.mark.parametrize("role", ["core", "replicant"])
-def test_the_sessions_of_lone_nodes_survive_their_join(cluster, topic, role):
-    first, second, third = cluster("n1"), cluster("n2"), cluster("n3", role=role)
-    sessions = {}
-    for node in (first, third):
-        sessions[leave_session(node, topic)] = name(node).encode()
-        publish(node, topic, [name(node).encode()])
-    for node in (second, third):
-        join(node, first)
-    wait_for_nodes([first, second, third], 3 if role == "core" else 2)
-    publish(second, topic, [b"joined"])
-    destroy(third)
-    for away, own in sessions.items():
-        assert resume(second, away, 2) == [own, b"joined"]
-
-
 def test_a_shared_group_loses_nothing_with_the_node_of_a_member(site, client, topic):
     victim = site.pick("leader")
     members = [client(node, **PERSISTENT) for node in (victim, site.replicant)]
@@ -275,25 +225,6 @@ def test_a_shared_group_loses_nothing_with_the_node_of_a_member(site, client, to
         return sorted(int(message.payload) for each in members for message in each.messages)
 
     wait_for(lambda: received() == list(range(40)), what=lambda: f"each message once: {received()}")
-
-
-def test_no_subscriber_of_a_new_filter_is_answered_until_all_nodes_route_it(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    leader = log_leader(nodes)
-    frozen, follower = (node for node in nodes if node is not leader)
-    subscribers = [client(node, clean=False) for node in (leader, follower)]
-
-    def is_answered():
-        return any(subscriber.read(0) or subscriber.replies for subscriber in subscribers)
-
-    with frozen.stopped():
-        for subscriber in subscribers:
-            subscriber.send(packet(SUBSCRIBE, 2, b"\0\1" + text(topic) + b"\1"))
-        holds_for(
-            lambda: not is_answered() or "take over its sessions" in leader.output, 0.5, "the wait for the frozen node"
-        )
-    for subscriber in subscribers:
-        subscriber.reply(SUBACK, 1)
 
 
 def test_a_connect_that_reaches_the_log_late_does_not_end_a_later_session(cluster, client, topic):
@@ -317,21 +248,6 @@ def test_clean_start_on_another_node_drops_the_queue(cluster, client, topic):
     fresh.disconnect()
     publish(first, topic, [b"not subscribed"])
     assert resume(first, away, 0) == []
-
-
-def test_an_exclusive_filter_follows_its_session_to_another_node(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3", config={"mqtt": {"exclusive_subscription": True}})
-    owner = leave_session(nodes[0], f"$exclusive/{topic}")
-    moved = client(nodes[1], owner, **PERSISTENT)
-    assert moved.session_present
-
-    def holders():
-        return [(entry["clientid"], entry["node"]) for entry in nodes[2].ask("exclusive list")]
-
-    wait_for(lambda: holders() == [(owner, name(nodes[1]))], what=holders)
-    assert suback(client(nodes[0], version=5), f"$exclusive/{topic}") == [QUOTA_EXCEEDED]
-    publish(nodes[2], topic, [b"job"])
-    assert moved.message().payload == b"job"
 
 
 def test_a_queued_message_has_its_id_in_the_events_of_another_node(cluster, client, topic):

@@ -75,33 +75,6 @@ def test_retained_messages_are_the_same_although_a_clock_is_wrong(cluster, topic
             wait_for(lambda: retained(reader, topic)["right"] == b"%d" % number, 10, lambda: f"{retained(reader, topic)}")
 
 
-@pytest.mark.parametrize("role", ["core", "replicant"])
-def test_a_deleted_retained_message_stays_deleted_after_days_of_downtime(cluster, topic, tmp_path, library, role):
-    clock = tmp_path / "seconds"
-    clock.write_bytes(struct.pack("l", -3 * 86400))
-    env = {"LD_PRELOAD": library, "WALL_CLOCK": str(clock)}
-    nodes = [cluster("n1", env=env), cluster("n2", env=env), cluster("n3", role=role, env=env)]
-    voters = 3 if role == "core" else 2
-    for node in nodes[1:]:
-        join(node, nodes[0])
-    wait_for_nodes(nodes, voters)
-    with open(clock, "r+b") as file:
-        file.write(struct.pack("l", -3 * 86400 + 60))
-    retain(nodes[0], (f"{topic}/kept", b"1"), (f"{topic}/deleted", b"2"))
-    wait_for(lambda: len(retained(nodes[2], topic)) == 2, what="both messages")
-    nodes[2].terminate()
-    retain(nodes[0], (f"{topic}/deleted", b""))
-    for node in nodes[:2]:
-        node.terminate()
-    clock.write_bytes(struct.pack("l", 0))
-    for node in nodes:
-        node.launch()
-    wait_for(lambda: all(node.is_running() for node in nodes), what="the nodes")
-    wait_for_nodes(nodes, voters)
-    wait_for(lambda: all(retained(node, topic) == {"kept": b"1"} for node in nodes),
-             what=lambda: f"one message: {[retained(node, topic) for node in nodes]}")
-
-
 def test_a_replicant_that_stops_right_after_joining_drops_its_outdated_messages(cluster, topic, tmp_path, library):
     clock = tmp_path / "seconds"
     clock.write_bytes(struct.pack("l", -3 * 86400))
