@@ -2,7 +2,7 @@ import ArgumentParser
 import Control
 
 /// The version that `--version`, `$SYS` and the start-up line show.
-let sluiceVersion = "0.4.0"
+let sluiceVersion = "0.5.0"
 
 @main
 struct Sluice: AsyncParsableCommand {
