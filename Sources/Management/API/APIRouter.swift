@@ -6,7 +6,14 @@ import FoundationEssentials
 struct APIRouter: Sendable {
     private struct Entry {
         let segments: [String]
+        let parameterCount: Int
         let route: Route
+
+        init(_ route: Route) {
+            segments = route.path.split(separator: "/").map(String.init)
+            parameterCount = segments.count { $0.hasPrefix("{") }
+            self.route = route
+        }
     }
 
     private let plane: ControlPlane
@@ -22,8 +29,7 @@ struct APIRouter: Sendable {
         self.prometheusNeedsKey = prometheusNeedsKey
         let routes =
             RouteTable.groups.flatMap(\.routes).filter { isLocal || $0.permission != .local } + [OpenAPIDocument.route]
-        let all = routes.map { Entry(segments: $0.path.split(separator: "/").map(String.init), route: $0) }
-            .sorted { $0.route.path.count { $0 == "{" } < $1.route.path.count { $0 == "{" } }
+        let all = routes.map(Entry.init).sorted { $0.parameterCount < $1.parameterCount }
         entries = Dictionary(grouping: all) { Self.resource(of: $0.segments) }
         assert(!entries.keys.contains { $0.contains("{") }, "A route's parameters come after its resource.")
     }
