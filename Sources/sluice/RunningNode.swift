@@ -174,6 +174,7 @@ struct RunningNode {
     }
 
     private func announce() {
+        if QuickBuild.isCurrent { say("This is \(QuickBuild.caveat). For an optimised binary, run: make build") }
         for listener in node.listeners { say("Listener \(listener.id) on \(listener.address) started.") }
         for url in server.urls { say("REST API on \(url)/api/v5 started.") }
         if !server.urls.isEmpty, !plane.authenticator.hasAccounts {

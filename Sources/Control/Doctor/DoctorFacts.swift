@@ -114,6 +114,8 @@ package struct DoctorFacts: ControlMessage {
 
     package struct Activity: ControlMessage {
         package var version: String
+        /// Nil from a node of 0.4.
+        package var isQuickBuild: Bool?
         /// A `NodeState`.
         package var state: String
         /// Why it is not ready.

@@ -50,7 +50,8 @@ extension DoctorFacts {
         let (readiness, undelivered) = (plane.readiness, plane.rules.active.undelivered)
         let fileActions = definitions.actions.filter { $0.isEnabled && $0.sinkType.outputPath($0.configuration) != nil }
         activity = Activity(
-            version: plane.version, state: readiness.state.rawValue, problems: readiness.problems,
+            version: plane.version, isQuickBuild: QuickBuild.isCurrent, state: readiness.state.rawValue,
+            problems: readiness.problems,
             changedKeys: loaded.configuration.map { active.report.changes(to: $0.report) } ?? [],
             accessSettings: AccessFingerprints.all(active, control),
             cookieRefusal: plane.cluster?.refusal.flatMap { $0.hasSuffix(MeshRefusal.cookie.explanation) ? $0 : nil },
