@@ -151,9 +151,11 @@ final class NodeProcess: @unchecked Sendable {
         rules.update()
         (self.broker, self.rules) = (broker, rules)
         loops.rules.turn = rules.update
+        node.ownBuffer.noteStart()
         loops.shards.turn = { [unowned self] in
             if !pendingEvents.isEmpty { for event in exchange(&pendingEvents, with: []) { event() } }
             broker.poll()
+            node.ownBuffer.scan(rules.active.runtime.queues.local, on: node.disk)
         }
     }
 

@@ -36,6 +36,7 @@ final class SimulatedNode {
     var expectedCores: Int?
     /// Further keys of the `cluster` section, with their values.
     var clusterKeys: [String] = []
+    let ownBuffer = OwnBuffer()
 
     /// Milliseconds by which its wall clock is wrong.
     var clockOffset: Int64 = 0 {

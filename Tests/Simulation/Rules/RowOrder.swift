@@ -16,12 +16,10 @@ final class RowOrder {
     private unowned let world: World
     /// The first of each row.
     private var arrivals: [Row: Arrival] = [:]
-    /// The node whose own buffer may have the row. It had rows there right after the acknowledgement, or did not say.
-    private var holders: [Row: SimulatedNode] = [:]
+    /// The nodes that may have made the row of the acknowledged message.
+    private var makers: [Row: [SimulatedNode]] = [:]
     /// The node that has made an attempt from its own buffer, where a dead letter stays too.
     private var senders: [Row: SimulatedNode] = [:]
-    /// By their last answer.
-    private var nodesWithOwnRows: Set<String> = []
 
     init(in world: World) { self.world = world }
 
@@ -49,7 +47,7 @@ final class RowOrder {
     }
 
     /// The node whose own buffer may have the only copy of the row.
-    func holder(of row: Row) -> SimulatedNode? { senders[row] ?? holders[row] }
+    func holder(of row: Row) -> SimulatedNode? { senders[row] ?? writer(of: row) }
 
     func noteAttempt(of row: Row, in frame: RowFrame, from node: SimulatedNode) {
         senders[row] = frame.place.isShared ? nil : node
@@ -58,18 +56,11 @@ final class RowOrder {
     func noteAcknowledgement(of row: Row, by node: SimulatedNode, stream: Stream) {
         let first = stream.messages[row.number].firstNode
         // A QoS 2 message gives its row where it arrives first.
-        if stream.qos == .exactlyOnce, first !== node, nodesWithOwnRows.contains(first.name) {
-            return holders[row] = first
-        }
-        holders[row] = node
-        node.inspect { [self] _, rules in
-            guard rules.runtime.queues.queues.allSatisfy({ $0.ownRows == 0 }) else {
-                return _ = nodesWithOwnRows.insert(node.name)
-            }
-            nodesWithOwnRows.remove(node.name)
-            holders[row] = nil
-        }
+        makers[row] = stream.qos == .exactlyOnce ? [first, node] : [node]
     }
+
+    /// The node that has put this very row into its own buffer.
+    private func writer(of row: Row) -> SimulatedNode? { makers[row]?.last { $0.ownBuffer.hasTaken(row) } }
 
     /// - Parameter rows: of one stream, receiver and key, ascending, and none has been a dead letter.
     func check(_ rows: [Row], of stream: Stream) {
@@ -93,8 +84,7 @@ final class RowOrder {
         _ later: (row: Row, arrival: Arrival), _ earlier: (row: Row, arrival: Arrival), in stream: Stream
     ) -> Bool {
         if let buffer = later.arrival.buffer { return earlier.arrival.buffer !== buffer }
-        guard let node = earlier.arrival.buffer ?? holders[earlier.row]
-        else { return false }
+        guard let node = earlier.arrival.buffer ?? writer(of: earlier.row) else { return false }
         let message = stream.messages[later.row.number]
         return message.hasMoved || message.firstNode !== node
     }
