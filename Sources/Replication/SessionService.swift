@@ -1,5 +1,5 @@
 package import Buffers
-import Cluster
+package import Cluster
 package import Logging
 package import RowQueue
 import Sessions
@@ -38,8 +38,8 @@ package final class SessionService: @unchecked Sendable {
     ///   - durability: of a lone node's acknowledgements.
     ///   - hasThreads: false if the owner calls ``runTurns()``.
     package init(
-        name: String, directory: String, durability: Durability, commitWindow: Duration, files: any FileOperations,
-        hasThreads: Bool, rows: SharedRowLog, runtime: any Runtime, logger: Logger
+        name: String, directory: String, durability: Durability, commitWindow: Duration, timeouts: ClusterTimeouts,
+        files: any FileOperations, hasThreads: Bool, rows: SharedRowLog, runtime: any Runtime, logger: Logger
     ) {
         self.rows = rows
         self.name = name
@@ -49,9 +49,9 @@ package final class SessionService: @unchecked Sendable {
         folder = SessionFolder(
             path: directory, files: files, durability: durability, hasThreads: hasThreads, runtime: runtime)
         runner = LoopRunner(inbox: inbox)
-        client = SessionLogClient(name: name, commitWindow: self.commitWindow, rows: rows, runtime: runtime) {
-            [inbox] in inbox.wake()
-        }
+        client = SessionLogClient(
+            name: name, commitWindow: self.commitWindow, timeouts: timeouts, rows: rows, runtime: runtime
+        ) { [inbox] in inbox.wake() }
         imports = SessionImporter(client: client, runtime: runtime, logger: logger)
         client.postbox = self
     }

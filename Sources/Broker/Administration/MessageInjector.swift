@@ -106,7 +106,7 @@ package struct MessageInjector: Sendable {
                 Self.publish(batch, publisher, stopsAtFailure, maxWait: maxWait, on: shard, finish)
             }
             do throws(ShardTimeout) {
-                let done = try call.wait(milliseconds: 10_000)
+                let done = try call.waitForCommit()
                 outcomes += done
                 if stopsAtFailure, done.contains(where: \.isFailure) { break }
                 if !done.isEmpty {

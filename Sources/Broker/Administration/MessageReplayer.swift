@@ -217,7 +217,7 @@ package struct MessageReplayer: Sendable {
             guard let persistence = shard.persistence else { return finish(receipt) }
             persistence.whenCommitted(derived.storage) { [receipt] in finish($0 ? receipt : nil) }
         }
-        guard let receipt = try? call.wait(milliseconds: 10_000) else { throw .notCommitted }
+        guard let receipt = try? call.waitForCommit() else { throw .notCommitted }
         return receipt
     }
 

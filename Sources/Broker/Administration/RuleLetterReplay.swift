@@ -89,7 +89,7 @@ package struct RuleLetterReplay {
                     if $0 { Self.run(letters, through: rule, on: shard, finish) } else { finish(.postponed) }
                 }
             }
-            switch (try? call.wait(milliseconds: 10_000)) ?? .unknown {
+            switch (try? call.waitForCommit()) ?? .unknown {
             case .committed(let outcomes): return outcomes
             case .postponed: clock.sleep(milliseconds: 10)
             case .unknown:

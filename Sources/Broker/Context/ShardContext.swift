@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Cluster
 import Glibc
 import Logging
 import RuleEngine
@@ -16,6 +17,7 @@ final class ShardContext {
     let index: Int
     let shardCount: Int
     let nodeName: String
+    let timeouts: ClusterTimeouts
     let counters = ShardCounters()
     let congestion = Congestion()
     let buffers = BufferPool()
@@ -44,13 +46,14 @@ final class ShardContext {
     private let tickThread = Atomic<UInt>(0)
 
     init(
-        index: Int, shardCount: Int, nodeName: String, settings: MQTTZone, time: any TimeSource, random: RandomSource,
-        logger: Logger, lines: LogThrottle
+        index: Int, shardCount: Int, nodeName: String, settings: MQTTZone, timeouts: ClusterTimeouts,
+        time: any TimeSource, random: RandomSource, logger: Logger, lines: LogThrottle
     ) {
         self.index = index
         self.shardCount = shardCount
         self.nodeName = nodeName
         self.settings = settings
+        self.timeouts = timeouts
         self.time = time
         self.logger = logger
         self.lines = lines

@@ -14,9 +14,9 @@ final class LateRetained {
     /// Milliseconds.
     private static let tickInterval: Int64 = 500
     /// Timer ticks for which a SUBACK may wait.
-    private static let maxHeldTicks = Int(RouteConfirmations.timeout / tickInterval) + 2
+    private var maxHeldTicks: Int { Int(context.timeouts.answer / Self.tickInterval) + 2 }
     /// Timer ticks for which a watch may last, and a live delivery is remembered.
-    private static let maxTicks = maxHeldTicks + 16
+    private var maxTicks: Int { maxHeldTicks + 16 }
     /// Further subscriptions are not watched.
     private static let maxWatches = 65_536
     /// At this many, all watches end.
@@ -126,12 +126,12 @@ final class LateRetained {
             for message in advance(&watch, writer: writer, through: settled) {
                 missed.append((watch.subscription, message))
             }
-            if watch.lookups < Self.lookupTicks.count, tick - watch.beganAt < Self.maxTicks { watches.append(watch) }
+            if watch.lookups < Self.lookupTicks.count, tick - watch.beganAt < maxTicks { watches.append(watch) }
         }
         if watches.isEmpty {
             deliveries = [:]
-        } else if tick.isMultiple(of: Self.maxTicks / 2) {
-            deliveries = deliveries.filter { tick - $0.value.tick <= Self.maxTicks }
+        } else if tick.isMultiple(of: maxTicks / 2) {
+            deliveries = deliveries.filter { tick - $0.value.tick <= maxTicks }
         }
         return missed
     }
@@ -139,7 +139,7 @@ final class LateRetained {
     /// - Returns: the missed messages, if a look-up is due.
     private func advance(_ watch: inout Watch, writer: PacketWriter, through settled: UInt64) -> [Message] {
         guard let acknowledged = watch.acknowledged else {
-            if !writer.isAwaitingRoutes || tick - watch.beganAt >= Self.maxHeldTicks {
+            if !writer.isAwaitingRoutes || tick - watch.beganAt >= maxHeldTicks {
                 watch.acknowledged = (tick, context.wall)
             }
             return []

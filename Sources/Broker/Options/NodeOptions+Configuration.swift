@@ -1,3 +1,4 @@
+import Cluster
 package import NodeConfig
 import Storage
 
@@ -9,6 +10,7 @@ extension NodeOptions {
         isReplicant = configuration.node.role == .replicant
         wakeupWindow = configuration.node.wakeupWindow
         commitWindow = configuration.cluster.commitWindow
+        timeouts = ClusterTimeouts(configuration.cluster.failureTimeout)
         listeners = configuration.listeners
         mqtt = configuration.mqtt
         ignoresSystemTopics = configuration.rules.ignoresSysMessages

@@ -1,3 +1,4 @@
+package import Cluster
 package import NodeConfig
 package import Storage
 
@@ -10,6 +11,7 @@ package struct NodeOptions: Sendable {
     package var shards: Int
     package var wakeupWindow = Duration.zero
     package var commitWindow = BrokerConfiguration.defaults.cluster.commitWindow
+    package var timeouts = ClusterTimeouts.standard
     package var listeners: [ListenerOptions] = []
     package var mqtt = MQTTZone()
     package var ignoresSystemTopics = BrokerConfiguration.defaults.rules.ignoresSysMessages

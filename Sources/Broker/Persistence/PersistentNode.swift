@@ -48,7 +48,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service = (options.sessionDirectory ?? options.storage.map { $0.directory + "/sessions" }).map { directory in
             SessionService(
                 name: services.name, directory: directory, durability: options.storage?.durability ?? .none,
-                commitWindow: options.commitWindow, files: options.storage?.files ?? SystemFiles(),
+                commitWindow: options.commitWindow, timeouts: options.timeouts,
+                files: options.storage?.files ?? SystemFiles(),
                 hasThreads: options.storage?.hasThreads ?? true,
                 rows: rows, runtime: services.runtime, logger: services.logger)
         }

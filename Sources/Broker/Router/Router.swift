@@ -27,9 +27,9 @@ final class Router: @unchecked Sendable {
     /// Set before the shards run; nil for a node without a mesh.
     var links: (any RouteAdvertiser)?
 
-    init(strategy: SharedStrategy, time: any TimeSource) {
+    init(strategy: SharedStrategy, time: any TimeSource, timeouts: ClusterTimeouts) {
         self.strategy = strategy
-        exclusive = ExclusiveTable(clock: time)
+        exclusive = ExclusiveTable(clock: time, timeouts: timeouts)
         exactGenerations = .allocate(capacity: Self.generationCount)
         for slot in 0..<Self.generationCount { (exactGenerations + slot).initialize(to: Atomic(1)) }
     }

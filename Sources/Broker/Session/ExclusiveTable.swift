@@ -17,17 +17,20 @@ protocol ExclusivePeers: AnyObject {
 /// `@unchecked Sendable`: `state` is under its lock, `links` does not change once the shards run.
 final class ExclusiveTable: @unchecked Sendable {
     private struct State {
-        var claims = ExclusiveClaims()
+        var claims: ExclusiveClaims
         /// By its number, what goes on when a claim is settled.
         var waiting: [UInt64: @Sendable (UInt64) -> Void] = [:]
     }
 
-    private let state = Guarded(State())
+    private let state: Guarded<State>
     /// Nil for a node without a mesh.
     var links: (any ExclusivePeers)?
     private let clock: any TimeSource
 
-    init(clock: any TimeSource) { self.clock = clock }
+    init(clock: any TimeSource, timeouts: ClusterTimeouts) {
+        self.clock = clock
+        state = Guarded(State(claims: ExclusiveClaims(timeouts)))
+    }
 
     /// A client wants these filters. What of them it does not subscribe to is to be given back by ``withdraw(_:_:)``.
     /// - Parameter body: called on any thread with the claim's number once other nodes have been heard.

@@ -1,11 +1,13 @@
 import Access
 import Buffers
+import Cluster
 import Logging
 import RuleEngine
 
 /// What all shards of a node share. Every member is thread-safe.
 final class NodeServices: @unchecked Sendable {
     let name: String
+    let timeouts: ClusterTimeouts
     let router: Router
     let registry = ClientRegistry()
     let retained: RetainedStore
@@ -27,7 +29,8 @@ final class NodeServices: @unchecked Sendable {
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
         name = options.name
-        router = Router(strategy: mqtt.sharedStrategy, time: runtime)
+        timeouts = options.timeouts
+        router = Router(strategy: mqtt.sharedStrategy, time: runtime, timeouts: timeouts)
         retained = RetainedStore(limit: mqtt.retainedLimit, byteLimit: mqtt.retainedByteLimit)
         delayed = DelayedStore(limit: mqtt.topics.delayedLimit, byteLimit: mqtt.topics.delayedByteLimit)
         self.access = access
@@ -40,7 +43,7 @@ final class NodeServices: @unchecked Sendable {
 
     func makeContext(index: Int, of count: Int, settings: MQTTZone) -> ShardContext {
         ShardContext(
-            index: index, shardCount: count, nodeName: name, settings: settings, time: runtime,
+            index: index, shardCount: count, nodeName: name, settings: settings, timeouts: timeouts, time: runtime,
             random: RandomSource(seed: runtime.random()),
             logger: logger, lines: lines)
     }

@@ -10,12 +10,14 @@ package struct ShardTimeout: Error, CustomStringConvertible {
 /// Work that one shard does for another thread, which waits for the result. Not for a shard's thread.
 struct ShardCall<Value: Sendable> {
     private let shard: Int
+    private let commitTimeout: Int
     private let done: any TaskSemaphore
     private let result = Guarded<Value?>(nil)
 
     /// - Parameter body: calls `finish` once, in this tick or a later one.
     init(on shard: Shard, _ body: @escaping @Sendable (Shard, _ finish: @escaping @Sendable (Value) -> Void) -> Void) {
         self.shard = shard.index
+        commitTimeout = Int(shard.context.timeouts.commit)
         done = shard.runtime.makeSemaphore()
         shard.execute { [done, result] shard in
             body(shard) { value in
@@ -40,6 +42,9 @@ struct ShardCall<Value: Sendable> {
             }
         }
     }
+
+    /// For a call that finishes with a commit, which may have to outlast an election.
+    func waitForCommit() throws(ShardTimeout) -> Value { try wait(milliseconds: commitTimeout) }
 
     func wait(milliseconds: Int = 5000) throws(ShardTimeout) -> Value {
         guard done.wait(milliseconds: milliseconds), let value = result.withLock({ $0 }) else {

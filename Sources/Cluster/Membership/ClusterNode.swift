@@ -107,7 +107,7 @@ package final class ClusterNode: Sendable {
 
     /// Reports each change of the debounced health, in order, until the node stops.
     package func watchHealth(_ changed: @escaping @Sendable (ClusterHealth) -> Void) {
-        reporter.watchHealth(HealthDebouncer(), changed)
+        reporter.watchHealth(HealthDebouncer(delayMilliseconds: options.timeouts.alarm), changed)
     }
 
     /// Ends the waits for other nodes, which may take a minute. Before ``stop()``.

@@ -127,6 +127,7 @@ package struct ClusterOptions: Sendable {
     package var address: String
     package var version: String
     package var featureLevel = ClusterFeatures.level
+    package var timeouts = ClusterTimeouts.standard
     package var joinTimeoutMilliseconds = 60_000
     /// After which a replicant that can't be reached is removed; nil for never.
     package var autocleanMilliseconds: Int64?

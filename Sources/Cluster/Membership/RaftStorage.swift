@@ -15,6 +15,7 @@ package final class RaftStorage: ClusterStorage {
 
     private let parent: String
     private let snapshotBytes: Int?
+    private let timeouts: ClusterTimeouts
     private let files: any FileOperations
     private let runtime: any Runtime
     private let hasThreads: Bool
@@ -27,11 +28,13 @@ package final class RaftStorage: ClusterStorage {
     ///   - dataDirectory: is there already.
     ///   - snapshotBytes: of entries, after which a snapshot is taken; nil for the engine's own measure.
     package init(
-        dataDirectory: String, snapshotBytes: Int? = nil, files: any FileOperations = SystemFiles(),
-        runtime: any Runtime = SystemRuntime(), hasThreads: Bool = true, logger: Logger
+        dataDirectory: String, snapshotBytes: Int? = nil, timeouts: ClusterTimeouts = .standard,
+        files: any FileOperations = SystemFiles(), runtime: any Runtime = SystemRuntime(), hasThreads: Bool = true,
+        logger: Logger
     ) {
         parent = dataDirectory
         self.snapshotBytes = snapshotBytes
+        self.timeouts = timeouts
         self.files = files
         self.runtime = runtime
         self.hasThreads = hasThreads
@@ -113,6 +116,7 @@ package final class RaftStorage: ClusterStorage {
     private func configuration(_ identity: ClusterIdentity, _ name: String) -> RaftConfiguration {
         var configuration = RaftConfiguration(id: identity.id, name: name, directory: folder)
         (configuration.files, configuration.runtime, configuration.hasThreads) = (files, runtime, hasThreads)
+        configuration.electionMilliseconds = UInt32(timeouts.metaElection)
         if let snapshotBytes { configuration.takeSnapshots(afterBytes: snapshotBytes) }
         return configuration
     }

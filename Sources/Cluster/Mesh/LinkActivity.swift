@@ -27,10 +27,11 @@ package final class LinkActivity: Sendable {
         var silent: Set<NodeName> = []
     }
 
-    /// Milliseconds. Longer than the time between a candidate's requests for votes.
-    private static let maxPause: Int64 = 2000
-
+    /// See ``ClusterTimeouts/streamPause``.
+    private let maxPause: Int64
     private let state = Mutex(State())
+
+    init(maxPause: Int64) { self.maxPause = maxPause }
 
     func noteSent(_ stream: Stream) { state.withLock { _ = $0.sent.insert(stream) } }
 
@@ -52,13 +53,16 @@ package final class LinkActivity: Sendable {
     /// - Parameter now: monotonic milliseconds.
     func sample(now: Int64) -> Sample {
         state.withLock { state in
-            state.sending = state.sending.filter { now - $0.value.last <= Self.maxPause }
-            state.heardAt = state.heardAt.filter { now - $0.value <= Self.maxPause }
+            state.sending = state.sending.filter { now - $0.value.last <= maxPause }
+            state.heardAt = state.heardAt.filter { now - $0.value <= maxPause }
             for stream in state.sent { state.sending[stream] = (state.sending[stream]?.first ?? now, now) }
             for stream in state.heard { state.heardAt[stream] = now }
             state.sent.removeAll(keepingCapacity: true)
             state.heard.removeAll(keepingCapacity: true)
-            let sending = state.sending.filter { $0.value.last - $0.value.first >= Self.maxPause }
+            // A peer with the standard timeouts forgets a stream that has ended sooner than this node does.
+            let sending = state.sending.filter { _, run in
+                run.last - run.first >= maxPause && now - run.last <= ClusterTimeouts.standard.streamPause
+            }
             return Sample(sending: Set(sending.keys), hearing: Set(state.heardAt.keys), silent: state.silent)
         }
     }

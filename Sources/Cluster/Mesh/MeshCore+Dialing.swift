@@ -9,7 +9,7 @@ extension MeshCore {
         _ done: @escaping (Result<MeshConnection, DialFailure>) -> Void
     ) {
         sockets.connect(
-            to: address, timeout: .milliseconds(Int64(min(options.failureMilliseconds, 2_000))),
+            to: address, timeout: .milliseconds(Int64(options.failureMilliseconds * 2 / 3)),
             delegate: MeshConnection(core: self, dialing: .init(hello: hello, expected: expected, done: done)))
     }
 
@@ -41,7 +41,7 @@ extension MeshCore {
 
     /// The node with the smaller name dials at once; the other one only when nothing has come.
     func dialSoon(_ peer: PeerState) {
-        let patience = options.name < peer.name ? 0 : options.failureMilliseconds / 10
+        let patience = options.name < peer.name ? 0 : options.keepAliveMilliseconds * 3 / 5
         dial(peer, afterMilliseconds: patience)
     }
 

@@ -20,7 +20,7 @@ final class MeshCore: @unchecked Sendable {
     let backlogLimit: Int
     let outboxes: [PeerOutbox]
     let pool = BufferPool()
-    let activity = LinkActivity()
+    let activity: LinkActivity
     let handlers = Mutex<[MeshMethod: Handler]>([:])
     let published = Mutex<[MeshPeer]>([])
     /// What comes in before it is carried out before the thread ends; nothing may afterwards.
@@ -62,6 +62,7 @@ final class MeshCore: @unchecked Sendable {
 
     init(_ options: MeshOptions, sockets: any MeshSockets, runtime: any Runtime, logger: Logger) {
         self.options = options
+        activity = LinkActivity(maxPause: options.streamPauseMilliseconds)
         self.sockets = sockets
         self.runtime = runtime
         self.logger = logger

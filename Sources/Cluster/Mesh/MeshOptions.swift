@@ -17,9 +17,11 @@ package struct MeshOptions: Sendable {
     package var incarnation: UInt64 = .random(in: 1...UInt64.max)
     package var version: String
     package var featureLevel = ClusterFeatures.level
-    /// Of silence after which a node is down. A sixth of it is the time between two keep-alives.
-    package var failureMilliseconds = 3_000
-    package var handshakeMilliseconds = 3_000
+    /// Of silence after which a node is down.
+    package var failureMilliseconds = Int(ClusterTimeouts.standard.silence)
+    package var handshakeMilliseconds = Int(ClusterTimeouts.standard.silence)
+    /// See ``ClusterTimeouts/streamPause``.
+    private(set) var streamPauseMilliseconds = ClusterTimeouts.standard.streamPause
     /// Connections that have proven nothing yet; one more ends the oldest.
     package var openHandshakes = 64
     /// Bytes that may wait for one node; one more and its link is given up. Of a batch a quarter of that counts at most.
@@ -41,7 +43,14 @@ package struct MeshOptions: Sendable {
         self.version = version
     }
 
-    var keepAliveMilliseconds: Int { max(10, failureMilliseconds / 6) }
+    package mutating func use(_ timeouts: ClusterTimeouts) {
+        failureMilliseconds = Int(timeouts.silence)
+        handshakeMilliseconds = Int(timeouts.silence)
+        streamPauseMilliseconds = timeouts.streamPause
+    }
+
+    /// It does not grow with a longer timeout, because a peer may have the standard one.
+    var keepAliveMilliseconds: Int { max(10, min(failureMilliseconds, Int(ClusterTimeouts.standard.silence)) / 6) }
 }
 
 /// A host and a port.

@@ -33,7 +33,11 @@ package final class MetaStore: Sendable {
     /// After which a committed change that has not come is asked for by another one.
     private static let patienceForCommitted = 300
 
-    package init(machine: MetaStateMachine, name: NodeName) {
+    /// Milliseconds for a change whose caller names no timeout.
+    let changeTimeout: Int
+
+    package init(machine: MetaStateMachine, name: NodeName, timeouts: ClusterTimeouts = .standard) {
+        changeTimeout = Int(timeouts.change)
         self.machine = machine
         self.name = name
         precedence = RulePrecedence(runtime: machine.runtime)
@@ -91,7 +95,7 @@ package final class MetaStore: Sendable {
     /// Carries a command out. The completion comes once, from any thread, when this node has applied it too.
     /// - Parameter awaitsHere: false for a step that only the next one builds on.
     package func propose(
-        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true,
+        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int? = nil, awaitsHere: Bool = true,
         completion: @escaping @Sendable (Result<MetaAnswer, MetaFailure>) -> Void
     ) {
         let bytes = command.encoded(key ?? .random(runtime))
@@ -104,14 +108,14 @@ package final class MetaStore: Sendable {
             return
         }
         let attempt = Attempt(
-            bytes: bytes, deadline: runtime.now + Int64(timeoutMilliseconds), completion: completion)
+            bytes: bytes, deadline: runtime.now + Int64(timeoutMilliseconds ?? changeTimeout), completion: completion)
         attempt.awaitsHere = awaitsHere
         queue.async { self.run(attempt) }
     }
 
     /// Carries a command out and waits for it. Not for an event loop or the engine's thread.
     package func submit(
-        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true
+        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int? = nil, awaitsHere: Bool = true
     ) throws(MetaFailure) -> MetaAnswer {
         let done = runtime.makeSemaphore()
         let result = Mutex<Result<MetaAnswer, MetaFailure>?>(nil)
@@ -128,7 +132,7 @@ package final class MetaStore: Sendable {
     /// - Returns: whether anything changed, and the generation of the rules after it.
     @discardableResult
     package func change(
-        _ command: MetaCommand, timeoutMilliseconds: Int = 5000
+        _ command: MetaCommand, timeoutMilliseconds: Int? = nil
     ) throws(MetaFailure) -> (changed: Bool, generation: UInt64) {
         let answer = try submit(command, timeoutMilliseconds: timeoutMilliseconds)
         switch answer {

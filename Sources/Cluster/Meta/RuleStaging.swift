@@ -16,8 +16,10 @@ extension MetaStore {
     /// - Parameter time: seconds since 1970.
     package func applyRules(
         owner: String, files: [RuleFileContent], objects: [RuleObject], offer: UInt64, expected: UInt64? = nil,
-        takesOver: Bool = false, time: UInt64, by: String, note: String = "", timeoutMilliseconds: Int = 8000
+        takesOver: Bool = false, time: UInt64, by: String, note: String = "", timeoutMilliseconds: Int? = nil
     ) throws(MetaFailure) -> (changed: Bool, generation: UInt64) {
+        // Rule files may be large, so they get more time than other changes.
+        let timeoutMilliseconds = timeoutMilliseconds ?? changeTimeout + 3000
         let named = files.map { (file: RuleBundle.File(path: $0.path, blob: BlobID(of: $0.bytes)), bytes: $0.bytes) }
         let bundle = RuleBundle(files: named.map(\.file), objects: objects)
         try Self.checkLimits(files, objectCount: objects.count)

@@ -4,7 +4,7 @@
 /// times are monotonic milliseconds, and nodes are named by their slots.
 package struct RouteConfirmations {
     /// A node that has not acknowledged a batch for this long is late, and is no longer waited for.
-    package static let timeout: Int64 = 5000
+    private let timeout: Int64
     /// A late node is waited for again once its delay is below this.
     private static let recoveredDelay: Int64 = 1000
 
@@ -27,7 +27,7 @@ package struct RouteConfirmations {
     /// The last addition that all nodes have, except the late ones. It falls to 0 during a dump.
     package private(set) var confirmed: UInt64 = 0
 
-    package init() {}
+    package init(_ timeouts: ClusterTimeouts = .standard) { timeout = timeouts.answer }
 
     /// The node lacks all routes until it acknowledges the end of the dump.
     package mutating func beginDump(to slot: Int, now: Int64) {
@@ -69,7 +69,7 @@ package struct RouteConfirmations {
         var late: [Int] = []
         for (slot, peer) in peers {
             let delay = now - (peer.unacknowledged.first?.postedAt ?? now)
-            let isLate = delay >= (peer.isLate ? Self.recoveredDelay : Self.timeout)
+            let isLate = delay >= (peer.isLate ? Self.recoveredDelay : timeout)
             if isLate, !peer.isLate { late.append(slot) }
             peers[slot]?.isLate = isLate
         }

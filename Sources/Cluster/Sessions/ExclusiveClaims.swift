@@ -34,8 +34,6 @@ package struct ExclusiveClaims {
         let since: Int64
     }
 
-    /// Milliseconds that a node is waited for which does not answer. One that is silent is down after three seconds.
-    private static let patience: Int64 = 5000
     /// Filters of one message end about here.
     private static let batchBytes = 64 * 1024
 
@@ -46,8 +44,10 @@ package struct ExclusiveClaims {
     private var up: UInt64 = 0
     /// What nodes that have come up are still to be told, by slot.
     private var untold: [Int: [ByteString]] = [:]
+    /// Milliseconds for which a claim waits for a node's answer.
+    private let timeout: Int64
 
-    package init() {}
+    package init(_ timeouts: ClusterTimeouts = .standard) { timeout = timeouts.answer }
 
     // MARK: Clients of this node
 
@@ -157,7 +157,7 @@ package struct ExclusiveClaims {
     /// Twice a second: nodes that do not answer are told, as those that could not be reached are.
     package mutating func tick(now: Int64) -> [Action] {
         var actions: [Action] = []
-        for (number, claim) in claims where now - claim.since >= Self.patience {
+        for (number, claim) in claims where now - claim.since >= timeout {
             let holds = wanted(claim, number).map {
                 ExclusiveHold(filter: $0, client: claim.client, time: claim.time)
             }

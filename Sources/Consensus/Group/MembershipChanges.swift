@@ -24,8 +24,8 @@ struct MembershipChanges {
 
     private static let maxRequests = 64
     private static let timeout: Int64 = 60_000
-    /// Milliseconds in which the remaining voters must store an entry before one is removed.
-    private static let probeTimeout: Int64 = 2000
+    /// The remaining voters have so many election timeouts to store an entry before one is removed.
+    private static let probeTimeouts: Int64 = 4
 
     private let id: UInt64
     private let electionTimeout: Int64
@@ -140,7 +140,8 @@ struct MembershipChanges {
     private mutating func probe(_ member: RaftMember) -> Outcome? {
         let submitted = member.submit(.barrier(term: member.term))
         guard case .success(let index) = submitted else { return submitted.map { _ in } }
-        stage = .probingForRemoval(index: index, term: member.term, until: member.core.now + Self.probeTimeout)
+        stage = .probingForRemoval(
+            index: index, term: member.term, until: member.core.now + Self.probeTimeouts * electionTimeout)
         return nil
     }
 

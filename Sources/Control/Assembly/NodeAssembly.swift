@@ -84,7 +84,7 @@ package struct NodeAssembly: Sendable {
         if cluster?.node.isCurrent == true { applyClusterState() }
         node.logIdentityWarnings()
         // A node that is joining or was removed may never get a leader.
-        node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
+        node.awaitSessions(milliseconds: cluster?.leaderTimeout ?? 60_000)
         cluster?.awaitCatchUp(of: node)
         plane.jobs.resumeInterrupted(plane)
     }

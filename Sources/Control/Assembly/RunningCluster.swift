@@ -29,7 +29,7 @@ package final class RunningCluster: Sendable {
 
     /// How long the start waits for a new cluster of one to be founded.
     private static let foundingMilliseconds: Int64 = 10_000
-    /// How long it waits for other members: what a node that was just lost takes to be given up.
+    /// How long it waits for other members.
     private static let absenceMilliseconds: Int64 = 3000
     /// The part of that time for which it waits for the cluster time, before it opens its stores.
     private static let clockMilliseconds: Int64 = 1000
@@ -58,9 +58,10 @@ package final class RunningCluster: Sendable {
         let role: NodeRole = configuration.node.role == .core ? .core : .replicant
         let bind = settings.bind(nodeName: name)
         address = settings.address(nodeName: name)
+        let timeouts = ClusterTimeouts(settings.failureTimeout)
         storage = RaftStorage(
-            dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, files: broker.files,
-            runtime: runtime, hasThreads: broker.hasThreads, logger: logger)
+            dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, timeouts: timeouts,
+            files: broker.files, runtime: runtime, hasThreads: broker.hasThreads, logger: logger)
         let featureLevel = try Self.featureLevel(settings, logger)
         do {
             try storage.markIfNew()
@@ -70,6 +71,7 @@ package final class RunningCluster: Sendable {
                 cookie: credentials.cookie, certificate: credentials.certificate, nodeID: identity.id,
                 version: broker.version)
             options.role = role
+            options.use(timeouts)
             options.featureLevel = featureLevel
             options.clusterID = identity.clusterID
             options.epoch = identity.epoch
@@ -81,6 +83,7 @@ package final class RunningCluster: Sendable {
         var clusterOptions = ClusterOptions(
             name: name, role: role, clusterName: settings.name, address: address, version: broker.version)
         clusterOptions.featureLevel = featureLevel
+        clusterOptions.timeouts = timeouts
         clusterOptions.runtime = runtime
         clusterOptions.autocleanMilliseconds = settings.autoclean.finite.map { max(1, $0.components.seconds * 1000) }
         let node = ClusterNode(clusterOptions, storage: storage, mesh: mesh, logger: logger)
@@ -211,12 +214,19 @@ package final class RunningCluster: Sendable {
     /// Looks for a cluster to join, where the configuration says how.
     func discover() { discovery?.start() }
 
-    /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
+    /// Milliseconds for which the start waits for a leader. Without another core, no election is worth waiting for.
+    var leaderTimeout: Int64 {
+        node.reachesOtherCore ? node.options.timeouts.longestElection : Self.absenceMilliseconds
+    }
+
+    /// Waits until the broker knows what the other members subscribe to, but only briefly, since one may be down.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
-        let deadline = runtime.now + Self.absenceMilliseconds - clockWait.load(ordering: .relaxed)
-        runtime.wait(until: deadline, every: 2) { !node.isPending && node.isCurrent && hasEnteredItself || staysAlone }
+        let start = runtime.now - clockWait.load(ordering: .relaxed)
+        runtime.wait(until: start + node.options.timeouts.longestElection, every: 2) {
+            !node.isPending && node.isCurrent && hasEnteredItself || staysAlone || runtime.now >= start + leaderTimeout
+        }
         guard !staysAlone else { return }
-        let missing = broker.awaitRoutes(of: node.others, until: deadline)
+        let missing = broker.awaitRoutes(of: node.others, until: start + Self.absenceMilliseconds)
         guard !missing.isEmpty else { return }
         logger.warning(
             "Some members are unreachable.",

@@ -87,7 +87,7 @@ package struct DeadLetterReplay {
             } else if queued.first?.isShared == true {
                 try queues.deadLetters.remove(queued, in: shared)
             } else {
-                try queues.shared.commit(shared, on: queues.runtime)
+                try queues.shared.commit(shared, on: queues.runtime, timeout: queues.timeouts.commit)
                 try queues.deadLetters.remove(queued)
             }
         } catch {

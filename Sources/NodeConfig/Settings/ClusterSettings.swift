@@ -33,6 +33,7 @@ package struct ClusterSettings: Sendable {
     /// Of entries in the replicated log.
     package var snapshotAfter: ByteSize
     package var commitWindow: Duration
+    package var failureTimeout: Duration
     /// Nil for the highest that this version can.
     package var featureLevel: Int?
     /// Nil for the strategy's default.
@@ -88,6 +89,12 @@ package struct ClusterSettings: Sendable {
             doc:
                 "Under steady load, messages that arrive within this window share one replicated commit, which saves CPU time. "
                 + "An acknowledgement is delayed by up to two windows. Rounded down to milliseconds; `0` commits at once."
+        )
+        failureTimeout = keys.declare(
+            "failure_timeout", .duration(.seconds(3) ... .seconds(30)), default: .seconds(3), emqx: .absent,
+            doc:
+                "A node that is silent for this long is declared down. The timeouts of elections, stalled disks and senders grow in proportion. "
+                + "Raise it on all nodes if machines pause or disks are slow; a failover then takes longer."
         )
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,

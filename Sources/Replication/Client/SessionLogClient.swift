@@ -1,4 +1,5 @@
 package import Buffers
+import Cluster
 import RowQueue
 package import Sessions
 package import Storage
@@ -13,9 +14,8 @@ package final class SessionLogClient: @unchecked Sendable {
     /// False if the outcome is unknown: the commands may still be applied later.
     package typealias Completion = @Sendable (_ isCommitted: Bool) -> Void
 
-    /// Milliseconds without a leader, or without a confirmation, after which the log counts as unavailable.
-    package static let timeout: Int64 = 5000
-    /// Milliseconds of silence after which a leader does not count as serving, and any other may be followed.
+    /// Milliseconds of silence after which a leader does not count as serving, and any other may be followed. It is
+    /// a lease that other nodes rely on, so no setting changes it.
     package static let leaderTimeout: Int64 = 1500
     private static let highWaterMark = 16 << 20
 
@@ -30,6 +30,7 @@ package final class SessionLogClient: @unchecked Sendable {
     unowned(unsafe) var postbox: (any Postbox)!
     unowned(unsafe) var delegate: (any SessionLogDelegate)!
 
+    let timeouts: ClusterTimeouts
     private let runtime: any Runtime
     private let rows: SharedRowLog
     /// Makes the log's thread call ``sendDueBatch(now:)``.
@@ -65,10 +66,11 @@ package final class SessionLogClient: @unchecked Sendable {
     private let events = OutputBuffer()
 
     init(
-        name: String, commitWindow: Int64, rows: SharedRowLog, runtime: any Runtime,
+        name: String, commitWindow: Int64, timeouts: ClusterTimeouts, rows: SharedRowLog, runtime: any Runtime,
         wakeTimer: @escaping @Sendable () -> Void
     ) {
         stream = BatchStream(commitWindow: commitWindow)
+        self.timeouts = timeouts
         self.wakeTimer = wakeTimer
         self.rows = rows
         self.runtime = runtime
@@ -425,7 +427,7 @@ package final class SessionLogClient: @unchecked Sendable {
             next = membership
             if isServed(now: now) { next.insert(.served) }
             if next.contains(.served), stream.isEmpty { progressAt = now }
-            if now - progressAt > Self.timeout { next.insert(.unavailable) }
+            if now - progressAt > timeouts.sessionLog { next.insert(.unavailable) }
             next.formUnion(probedState(isUnavailable: next.contains(.unavailable), now: now))
         }
         if leader?.announcement.isDiskFull == true { next.insert(.diskFull) }

@@ -114,6 +114,7 @@ package final class MeshCluster: Sendable {
 
     private func complete(_ configuration: RaftConfiguration) -> RaftConfiguration {
         var configuration = configuration
+        configuration.electionMilliseconds = UInt32(node.options.timeouts.sessionElection)
         configuration.files = files
         configuration.runtime = runtime
         configuration.hasThreads = hasThreads

@@ -24,8 +24,7 @@ final class DataGroup {
         var configuration = RaftConfiguration(id: id, name: name, directory: directory)
         configuration.group = "data"
         configuration.cachesState = false
-        // Heartbeats share their stream and their disk with the entries.
-        (configuration.electionMilliseconds, configuration.heartbeatMilliseconds) = (700, 70)
+        configuration.heartbeatMilliseconds = 70
         (configuration.snapshotEntries, configuration.snapshotBytes) = (64, 32 << 20)
         (configuration.trailingEntries, configuration.trailingBytes) = (65_536, 32 << 20)
         (configuration.entriesInFlight, configuration.entryBytes) = (2, 512 << 10)

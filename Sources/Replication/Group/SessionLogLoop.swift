@@ -334,8 +334,8 @@ final class SessionLogLoop {
         assert(server == nil && replica.isCurrent, "One server at a time runs, on a current store.")
         let proposer = Proposer(log: log, raft: group?.raft, commitWindow: service.commitWindow, time: runtime)
         server = SessionServer(
-            replica.machine, proposer: proposer, postbox: service, delegate: service.delegate, runtime: runtime,
-            logger: logger)
+            replica.machine, proposer: proposer, postbox: service, delegate: service.delegate,
+            greetingTimeout: service.client.timeouts.greeting, runtime: runtime, logger: logger)
     }
 
     private func endServer() {

@@ -11,8 +11,8 @@ import Storage
 final class SessionServer {
     /// Milliseconds.
     private static let announcementInterval: Int64 = 250
-    /// Milliseconds in which a registered node has to greet a new leader, if its link is up or if it is down.
-    private static let greetingTimeout: (up: Int64, down: Int64) = (3000, 1000)
+    /// Milliseconds in which a registered node has to greet a new leader, if it has been declared down.
+    private static let downTimeout: Int64 = 1000
 
     /// Of the filters in an announcement.
     private static let maxBroadcastBytes = 72 << 10
@@ -24,6 +24,8 @@ final class SessionServer {
     private let logger: Logger
     private let updates: NodeUpdates
     private let time: any TimeSource
+    /// Milliseconds in which a registered node has to greet a new leader, if its link is up.
+    private let greetingTimeout: Int64
     private let token: UInt64
     /// Set once the barrier has been applied.
     private(set) var term: UInt64?
@@ -46,8 +48,9 @@ final class SessionServer {
 
     init(
         _ machine: SessionMachine, proposer: Proposer, postbox: any Postbox, delegate: any SessionLogDelegate,
-        runtime: any Runtime, logger: Logger
+        greetingTimeout: Int64, runtime: any Runtime, logger: Logger
     ) {
+        self.greetingTimeout = greetingTimeout
         time = runtime
         token = runtime.random()
         self.machine = machine
@@ -137,7 +140,7 @@ final class SessionServer {
         held.removeAll { $0.endpoint == endpoint }
         for (run, node) in updates.nodes where node.endpoint == endpoint {
             updates.disconnect(run)
-            missingSince[run] = time.now - Self.greetingTimeout.down
+            missingSince[run] = time.now - Self.downTimeout
         }
     }
 
@@ -260,7 +263,7 @@ final class SessionServer {
         for (run, state) in machine.nodes where !state.isFenced && updates.nodes[run] == nil {
             let (name, since) = (state.registration.name, missingSince[run] ?? now)
             missingSince[run] = since
-            let timeout = peers.contains { $0.name.text == name } ? Self.greetingTimeout.up : Self.greetingTimeout.down
+            let timeout = peers.contains { $0.name.text == name } ? greetingTimeout : Self.downTimeout
             guard now - since >= timeout, !heirs.isEmpty else { continue }
             missingSince[run] = now
             logger.notice(

@@ -200,7 +200,7 @@ package final class DeadLetterQueue: Sendable {
         guard !isShared || hasShared else { throw DeadLetterSource.closed }
         for place in letters.map(\.place) { batch.remove(place.position..<place.position + 1, from: place.queue) }
         defer { logs.signal.noteChange() }
-        try logs.log(isShared: isShared).commit(batch, on: logs.runtime)
+        try logs.log(isShared: isShared).commit(batch, on: logs.runtime, timeout: logs.timeouts.commit)
     }
 
     // MARK: Limits

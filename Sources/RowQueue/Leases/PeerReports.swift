@@ -88,20 +88,26 @@ extension QueueReport {
 ///
 ///     format (1) · cluster (8) · node · the report, unless it is unchanged
 struct PeerReports {
-    /// A node counts as down after this silence. It exceeds the time for which a node that is cut off takes itself to be served.
-    static let timeout: Int64 = 2000
+    /// No node has a shorter ``timeout``. It exceeds the time for which a node that is cut off takes itself to be served.
+    static let minTimeout: Int64 = 2000
     private static let heartbeatInterval: Int64 = 500
     /// A node that has not been able to report for so long may count as down.
-    static let maxPause = timeout - heartbeatInterval
+    static let maxPause = minTimeout - heartbeatInterval
     private static let repeatInterval: Int64 = 5000
     private static let format: UInt8 = 1
 
+    /// A node counts as down after this silence.
+    let timeout: Int64
     private let name: String
     private var peers: [String: (report: QueueReport?, heardAt: Int64)] = [:]
     private var sent: (report: QueueReport, at: Int64)?
     private var heartbeatAt = Int64.min
 
-    init(name: String) { self.name = name }
+    init(name: String, timeout: Int64) {
+        assert(timeout >= Self.minTimeout, "A sender's lease ends before the sender counts as down.")
+        self.name = name
+        self.timeout = timeout
+    }
 
     /// By node.
     var reports: [String: QueueReport] { peers.compactMapValues(\.report) }
@@ -120,7 +126,7 @@ struct PeerReports {
         return report != known || sent == nil
     }
 
-    mutating func expire(now: Int64) { peers = peers.filter { now - $0.value.heardAt <= Self.timeout } }
+    mutating func expire(now: Int64) { peers = peers.filter { now - $0.value.heardAt <= timeout } }
 
     /// - Returns: the message to broadcast, if one is due.
     mutating func message(for report: QueueReport, cluster: UInt64, now: Int64) -> [UInt8]? {

@@ -25,11 +25,11 @@ package protocol RowLog: AnyObject, Sendable {
 extension RowLog {
     package func submit(_ batch: RowLogBatch) { if !batch.isEmpty { submit(batch, completion: nil) } }
 
-    /// Blocks until the commands are stored, for up to ten seconds.
-    package func commit(_ batch: RowLogBatch, on runtime: any Runtime) throws(SinkFailure) {
+    /// Blocks until the commands are stored, for up to `timeout` milliseconds.
+    package func commit(_ batch: RowLogBatch, on runtime: any Runtime, timeout: Int64) throws(SinkFailure) {
         let outcome = CommitOutcome()
         submit(batch, completion: outcome.finish)
-        let deadline = runtime.now + 10_000
+        let deadline = runtime.now + timeout
         while outcome.isCommitted == nil, runtime.now < deadline { runtime.sleep(milliseconds: 1) }
         guard outcome.isCommitted == true else {
             throw SinkFailure(

@@ -7,9 +7,11 @@ final class RowLogs: Sendable {
     let streams = LocalStreams()
     let shared: SharedRowLog
     let runtime: any Runtime
+    let timeouts: QueueTimeouts
     private let announcedCluster = Atomic<UInt64>(0)
 
-    init(runtime: any Runtime) {
+    init(runtime: any Runtime, timeouts: QueueTimeouts) {
+        self.timeouts = timeouts
         self.runtime = runtime
         shared = SharedRowLog(signal: signal)
     }

@@ -16,6 +16,8 @@ struct LeaseManager {
     private static let divisionTimeout: Int64 = 2000
 
     private let log: SharedRowLog
+    /// Milliseconds after which a holder that cannot send loses its lease.
+    private let senderTimeout: Int64
     private var planner = LeasePlanner()
     /// By the queue's key, like the next.
     private var senders: [UInt64: SenderPlanner] = [:]
@@ -23,7 +25,10 @@ struct LeaseManager {
     /// By the lease's key, since when the holder has been unable to send.
     private var unableSince: [UInt64: Int64] = [:]
 
-    init(_ log: SharedRowLog) { self.log = log }
+    init(_ log: SharedRowLog, senderTimeout: Int64) {
+        self.log = log
+        self.senderTimeout = senderTimeout
+    }
 
     mutating func step(_ contents: LogContents, in cluster: Cluster, now: Int64) {
         let cores = cluster.reports.filter(\.value.isReady).sorted { $0.key < $1.key }
@@ -79,7 +84,7 @@ struct LeaseManager {
         guard !candidates.contains(holder) else { return lease }
         let since = knownUnable[lease.key] ?? now
         unableSince[lease.key] = since
-        lease.isAbandoned = cluster.hasHeardAll && cluster.reports[holder] == nil || now - since >= PeerReports.timeout
+        lease.isAbandoned = cluster.hasHeardAll && cluster.reports[holder] == nil || now - since >= senderTimeout
         return lease
     }
 

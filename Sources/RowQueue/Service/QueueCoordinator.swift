@@ -42,7 +42,7 @@ final class QueueCoordinator {
         self.registry = registry
         self.announcer = announcer
         shared = SharedQueues(logs.shared, run: logs.runtime.random())
-        peers = PeerReports(name: name)
+        peers = PeerReports(name: name, timeout: logs.timeouts.sender)
         startedAt = logs.runtime.now
         nextSweep = startedAt + Self.sweepInterval
     }
@@ -145,12 +145,15 @@ final class QueueCoordinator {
     private func lead(_ reports: [String: QueueReport], now: Int64) {
         guard shared.isLeading else { return leading = nil }
         guard shared.result == .complete, shared.hasData, hasOwnRules else { return }
-        var duties = leading.take() ?? (SharedLogKeeper(logs.shared, now: now), LeaseManager(logs.shared))
+        var duties =
+            leading.take() ?? (
+                SharedLogKeeper(logs.shared, now: now), LeaseManager(logs.shared, senderTimeout: peers.timeout)
+            )
         duties.keeper.step(shared, now: now, wall: logs.runtime.read().wall)
         if logs.shared.conditions.isSuperset(of: [.replicated, .served]) {
             let queues = supervisors.map(\.queue).filter { !$0.isRemoved }.map { ($0.binding.sharedStream, $0) }
             let cluster = LeaseManager.Cluster(
-                reports: reports, hasHeardAll: now - startedAt >= PeerReports.timeout,
+                reports: reports, hasHeardAll: now - startedAt >= peers.timeout,
                 queues: Dictionary(queues) { $1 }, leader: name)
             duties.leases.step(shared.contents, in: cluster, now: now)
         }

@@ -34,8 +34,8 @@ package final class RowQueues: @unchecked Sendable {
         let value = Mutex<LogContents?>(nil)
     }
 
-    package init(node: String, runtime: any Runtime) {
-        let logs = RowLogs(runtime: runtime)
+    package init(node: String, timeouts: QueueTimeouts = .standard, runtime: any Runtime) {
+        let logs = RowLogs(runtime: runtime, timeouts: timeouts)
         let registry = QueueRegistry(logs)
         self.logs = logs
         self.registry = registry
@@ -47,6 +47,7 @@ package final class RowQueues: @unchecked Sendable {
     }
 
     package var runtime: any Runtime { logs.runtime }
+    package var timeouts: QueueTimeouts { logs.timeouts }
     package var local: LocalRowLog { logs.local }
     package var shared: SharedRowLog { logs.shared }
     /// Those of the active rules, and of removed actions that still have a worker.
@@ -219,7 +220,7 @@ package final class RowQueues: @unchecked Sendable {
         let outcome = queue.submitPause(isPaused)
         // It is recorded for the case that the action is replicated later.
         guard queue.action.replicates || sharedRows ?? 0 > 0 else { return true }
-        let deadline = runtime.now + 10_000
+        let deadline = runtime.now + timeouts.commit
         while outcome.isCommitted == nil, runtime.now < deadline { runtime.sleep(milliseconds: 1) }
         return outcome.isCommitted == true
     }

@@ -17,7 +17,7 @@ private struct Fleet: Sendable {
         }
     }
 
-    var fitness: ClusterFitness { ClusterFitness(Array(facts.values), members: members) }
+    var fitness: ClusterFitness { ClusterFitness(Array(facts.values), members: members, timeouts: .standard) }
 
     mutating func change(_ names: String, _ body: (inout NodeFacts) -> Void) {
         for name in names.map(String.init) {

@@ -2,8 +2,8 @@ import Cluster
 import Testing
 
 @Suite struct HealthDebouncerTests {
-    private var debouncer = HealthDebouncer()
-    private let delay = HealthDebouncer.delayMilliseconds
+    private var debouncer = HealthDebouncer(delayMilliseconds: ClusterTimeouts.standard.alarm)
+    private let delay = ClusterTimeouts.standard.alarm
 
     @Test mutating func `each failure is reported once it has lasted, and its end at once`() {
         let one = ClusterHealth(downNodes: ["n2"])

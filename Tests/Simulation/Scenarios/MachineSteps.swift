@@ -47,7 +47,11 @@ struct MachineSteps {
             return try world.node(labelled: words[0]).process?.isListening == true ? "open" : "closed"
         case ("metric", 2):
             return try world.node(labelled: words[0]).broker.map { .integer($0.metric(words[1])) } ?? .null
-        case ("configure", 2...): for node in world.nodes { node.clusterKeys.append(words.joined(separator: " ")) }
+        case ("configure", 2...):
+            for node in world.nodes {
+                node.clusterKeys.removeAll { $0.hasPrefix(words[0]) }
+                node.clusterKeys.append(words.joined(separator: " "))
+            }
         case ("stop", 1...), ("crash", 1...), ("wipe", 1...):
             for node in try words.map(world.node(labelled:)) {
                 node.isSupervised = false

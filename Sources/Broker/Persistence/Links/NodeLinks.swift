@@ -73,7 +73,7 @@ final class NodeLinks: @unchecked Sendable {
         self.services = services
         self.node = node
         router = node.router
-        routes = RouteAnnouncer(mesh: mesh, time: services.runtime)
+        routes = RouteAnnouncer(mesh: mesh, time: services.runtime, timeouts: services.timeouts)
         lostNodes = LostNodes(router: node.router)
         logger = services.logger
         self.highWaterMark = highWaterMark

@@ -8,7 +8,7 @@ import Synchronization
 final class RouteAnnouncer: RouteAdvertiser, @unchecked Sendable {
     private struct State {
         var local = LocalRoutes()
-        var confirmations = RouteConfirmations()
+        var confirmations: RouteConfirmations
         /// Nodes that deltas are posted to: those that a dump has begun for.
         var followers: UInt64 = 0
         var dumps: [Int: LocalRoutes.Dump] = [:]
@@ -25,10 +25,11 @@ final class RouteAnnouncer: RouteAdvertiser, @unchecked Sendable {
 
     private let mesh: any MeshLinks
     private let time: any TimeSource
-    private let state = Guarded(State())
+    private let state: Guarded<State>
     private let isChanged = Atomic<Bool>(false)
 
-    init(mesh: any MeshLinks, time: any TimeSource) {
+    init(mesh: any MeshLinks, time: any TimeSource, timeouts: ClusterTimeouts) {
+        state = Guarded(State(confirmations: RouteConfirmations(timeouts)))
         self.mesh = mesh
         self.time = time
     }

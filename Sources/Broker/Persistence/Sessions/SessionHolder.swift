@@ -10,9 +10,6 @@ import Topics
 final class SessionHolder {
     /// The `reason` of `client.disconnected` for a connection that ended with its node.
     private static let lostReason = "node_down"
-    /// Milliseconds for which a fenced node may still serve its subscribers: twice the time after which ``LeaderLoss``
-    /// disconnects them.
-    private static let overlap = 2 * SessionLogClient.timeout
     /// Milliseconds in which the nodes' facts show whether any of them still reaches a fenced node.
     private static let linkReportDelay: Int64 = 2000
 
@@ -118,7 +115,9 @@ final class SessionHolder {
 
     func mayBeServedElsewhere(_ session: Session) -> Bool {
         guard let age = session.inheritedAt.map({ context.now - $0 }) else { return false }
-        return age < Self.linkReportDelay || age < Self.overlap && node.hasBrokenLinks.load(ordering: .relaxed)
+        // A fenced node serves its subscribers until ``LeaderLoss`` disconnects them, which takes half of this.
+        let overlap = 2 * context.timeouts.sessionLog
+        return age < Self.linkReportDelay || age < overlap && node.hasBrokenLinks.load(ordering: .relaxed)
     }
 
     func willLeaveShard(_ session: Session) { if let held = HeldSession.of(session) { sessions[held.epoch] = nil } }

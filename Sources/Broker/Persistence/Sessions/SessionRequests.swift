@@ -142,14 +142,14 @@ final class SessionRequests {
             guard let (first, packet) = request.waiting.first, first.isAwaitingSession,
                 request.nextAttempt == nil || registry.find(key.text) == nil
             else { return resume(key.text) }
-            let timeout = isClean(packet) ? Self.cleanTimeout : 2 * SessionLogClient.timeout
+            let timeout = isClean(packet) ? Self.cleanTimeout : context.timeouts.commit
             if waited >= timeout || state.contains(.unavailable) || isClean(packet) && !state.contains(.served) {
                 return giveUp(request, key)
             }
             if let next = request.nextAttempt, context.now >= next {
                 request.attach.isAbandoned = first.numberIfAbandoned != nil
             }
-        } else if !request.waiting.isEmpty || waited >= 2 * SessionLogClient.timeout {
+        } else if !request.waiting.isEmpty || waited >= context.timeouts.commit {
             return resume(key.text)
         }
         // Without a leader the command could be applied long after the client has gone elsewhere.

@@ -17,10 +17,6 @@ package struct Fitness: Sendable, Equatable {
 /// Decides from the nodes' facts which of them may serve, vote, lead and hold leases. Pure: nodes with the same facts come
 /// to the same result. A node without facts is not judged, is no reason to judge another, and replaces none. [ADR-0036]
 package struct ClusterFitness: Sendable, Equatable {
-    /// Milliseconds without progress, of a write or in a log, that count as a stall.
-    static let maxStall: Int64 = 3000
-    /// Milliseconds that a node may be behind while it makes progress.
-    private static let maxLag: Int64 = 10_000
     private static let maxClockSkew: UInt64 = 15_000
 
     package private(set) var nodes: [String: Fitness] = [:]
@@ -30,9 +26,9 @@ package struct ClusterFitness: Sendable, Equatable {
     package init() {}
 
     /// - Parameter members: the roles of all members, also of those without facts.
-    package init(_ facts: [NodeFacts], members: [String: NodeRole]) {
+    package init(_ facts: [NodeFacts], members: [String: NodeRole], timeouts: ClusterTimeouts) {
         var faults: [String: [Fault]] = [:]
-        for node in facts { faults[node.name] = Self.faults(of: node, members: members) }
+        for node in facts { faults[node.name] = Self.faults(of: node, members: members, timeouts) }
         // Being cut off is a result of broken links, so it does not decide which end steps back.
         let faulty = faults.filter { $0.value.contains { $0.kind != .cutOff && $0.kind.duties.contains(.serve) } }
         for (name, peers) in BrokenLinks(among: facts.filter(\.isMember), faulty: Set(faulty.keys)).losers {
@@ -75,7 +71,8 @@ package struct ClusterFitness: Sendable, Equatable {
     }
 
     /// Those that need no other node's facts.
-    private static func faults(of node: NodeFacts, members: [String: NodeRole]) -> [Fault] {
+    private static func faults(of node: NodeFacts, members: [String: NodeRole], _ timeouts: ClusterTimeouts) -> [Fault]
+    {
         var faults: [Fault] = []
         switch node.disk.state {
         case .ok: break
@@ -87,12 +84,12 @@ package struct ClusterFitness: Sendable, Equatable {
         if node.hasStalledShard, node.disk.state != .stalled { faults.append(Fault(.stalled)) }
         guard node.isMember else { return faults }
         if node.service == .cutOff { faults.append(Fault(.cutOff)) }
-        if node.meta.stuckMilliseconds >= maxStall || node.meta.behindMilliseconds >= maxLag {
+        if node.meta.stuckMilliseconds >= timeouts.stall || node.meta.behindMilliseconds >= timeouts.lag {
             faults.append(Fault(.stale, "rules, settings and users"))
-        } else if node.sessions.stuckMilliseconds >= maxStall {
+        } else if node.sessions.stuckMilliseconds >= timeouts.stall {
             faults.append(Fault(.stale, "sessions"))
         }
-        if node.sessions.behindMilliseconds >= maxLag { faults.append(Fault(.lagging)) }
+        if node.sessions.behindMilliseconds >= timeouts.lag { faults.append(Fault(.lagging)) }
         if let skew = node.clockSkewMilliseconds, skew.magnitude >= maxClockSkew {
             faults.append(Fault(.clock, "\((skew.magnitude + 500) / 1000) s \(skew > 0 ? "ahead" : "behind")"))
         }

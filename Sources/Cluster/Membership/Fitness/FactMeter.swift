@@ -26,9 +26,6 @@ package struct BrokerReading {
 
 /// Measures this node's facts. It only reads published values, so it goes on while a disk or a thread is stalled.
 struct FactMeter {
-    /// Milliseconds. Far more than the tick in which a loaded machine installs a large rule set.
-    private static let maxShardStall: Int64 = 10_000
-
     private let context: ClusterContext
     private let phase: MembershipPhase
     private let engine: MetaEngine
@@ -70,7 +67,7 @@ struct FactMeter {
         facts.unlinked = Set(state.members.values.filter { alive[$0.name] != $0.id }.map(\.name))
         facts.disk = measureDisk(broker, metaStatus, sessionStatus, now: now)
         shards.update(counters: broker.shardProgress, now: now)
-        facts.hasStalledShard = shards.stuckMilliseconds >= Self.maxShardStall
+        facts.hasStalledShard = shards.stuckMilliseconds >= context.options.timeouts.shardStall
 
         let applied = context.machine.observedSequence
         let furthest = others.filter { $0.isMember && $0.epoch == state.epoch }.compactMap(\.meta.applied).max()
@@ -119,24 +116,28 @@ struct FactMeter {
         let failure = metaStatus?.failure ?? context.machine.failure ?? broker.sessionFailure
         if let failure { return NodeFacts.Disk(.failed, detail: String(failure.prefix(1000))) }
         if broker.wal?.admission.contains(.failed) == true { return NodeFacts.Disk(.failed, detail: "the WAL") }
+        let maxStall = context.options.timeouts.stall
         let all = [
-            NodeFacts.Disk(Self.state(of: broker.wal, &wal, now: now), detail: "the WAL"),
-            NodeFacts.Disk(Self.state(of: broker.sessionStore, &sessionStore, now: now), detail: "the session store"),
-            NodeFacts.Disk(Self.state(of: sessionStatus, now: now), detail: "the Raft log of sessions"),
-            NodeFacts.Disk(Self.state(of: metaStatus, now: now), detail: "the Raft log of rules and members"),
+            NodeFacts.Disk(Self.state(of: broker.wal, &wal, maxStall, now: now), detail: "the WAL"),
+            NodeFacts.Disk(
+                Self.state(of: broker.sessionStore, &sessionStore, maxStall, now: now), detail: "the session store"),
+            NodeFacts.Disk(Self.state(of: sessionStatus, maxStall, now: now), detail: "the Raft log of sessions"),
+            NodeFacts.Disk(Self.state(of: metaStatus, maxStall, now: now), detail: "the Raft log of rules and members"),
         ]
         return all.filter { $0.state != .ok }.max { $0.state.rawValue < $1.state.rawValue } ?? NodeFacts.Disk()
     }
 
-    private static func state(of log: SegmentLog?, _ meter: inout ProgressMeter, now: Int64) -> NodeFacts.Disk.State {
+    private static func state(of log: SegmentLog?, _ meter: inout ProgressMeter, _ maxStall: Int64, now: Int64)
+        -> NodeFacts.Disk.State
+    {
         meter.update(position: log.map { min($0.written, $0.acknowledgeable) }, target: log?.committed, now: now)
         if log?.admission.contains(.diskFull) == true { return .full }
-        return meter.stuckMilliseconds >= ClusterFitness.maxStall ? .stalled : .ok
+        return meter.stuckMilliseconds >= maxStall ? .stalled : .ok
     }
 
-    private static func state(of raft: ConsensusStatus?, now: Int64) -> NodeFacts.Disk.State {
+    private static func state(of raft: ConsensusStatus?, _ maxStall: Int64, now: Int64) -> NodeFacts.Disk.State {
         guard let raft, raft.state != .unavailable else { return .ok }
         if raft.disk.isFull { return .full }
-        return now - (raft.disk.writingSince ?? now) >= ClusterFitness.maxStall ? .stalled : .ok
+        return now - (raft.disk.writingSince ?? now) >= maxStall ? .stalled : .ok
     }
 }

@@ -95,12 +95,12 @@ package final class FitnessMonitor: Sendable {
         var own = progress.meter.measure(
             broker, state: state, alive: alive, leader: reporter.leader, others: others, now: now)
         own.verdict = progress.latch.verdict
-        var fitness = ClusterFitness(others + [own], members: roles)
+        var fitness = ClusterFitness(others + [own], members: roles, timeouts: context.options.timeouts)
         guard let judged = fitness[own.name] else { preconditionFailure("Each node with facts is judged.") }
         progress.latch.update(faults: judged.faults, replaceable: judged.replaceable, now: now)
         if own.verdict != progress.latch.verdict {
             own.verdict = progress.latch.verdict
-            fitness = ClusterFitness(others + [own], members: roles)
+            fitness = ClusterFitness(others + [own], members: roles, timeouts: context.options.timeouts)
         }
         exchange.publish(own, now: now)
         var snapshot = FitnessBoard.Snapshot(fitness: fitness, measuredAt: [own.name: now])

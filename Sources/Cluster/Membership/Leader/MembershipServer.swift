@@ -5,10 +5,8 @@ import Synchronization
 /// Serves requests to join and leave. The leader records each one's intent, and answers when the reconciler has fulfilled
 /// it. Other nodes name the leader. Thread-safe. [ADR-0047]
 final class MembershipServer: Sendable {
-    /// Milliseconds without a leader after which no majority can elect one.
-    static let longestElection: Int64 = 3000
-    /// Milliseconds. Longer than the silence after which the mesh declares a node down.
-    private static let predecessorTimeout: Int64 = 4000
+    /// Milliseconds that a join waits for the node's previous run to be declared down, beyond the mesh's timeout.
+    private static let predecessorMargin: Int64 = 1000
     private static let pollInterval = 20
     /// Each node has at most one request under way, but a repeated one may overlap with its first.
     private static let maxPending = 4 * MetaLimits.places
@@ -143,7 +141,7 @@ final class MembershipServer: Sendable {
     private func mayBePredecessor(_ failure: MetaFailure, _ pending: Pending, _ state: MetaState) -> Bool {
         guard let join = pending.request.join, failure == .isRunning(join.name) else { return false }
         return state.members[join.name]?.address == join.address
-            && context.runtime.now - pending.receivedAt < Self.predecessorTimeout
+            && context.runtime.now - pending.receivedAt < context.options.timeouts.silence + Self.predecessorMargin
     }
 
     /// A core that the leader cannot dial would never receive the Raft log.
@@ -169,7 +167,7 @@ final class MembershipServer: Sendable {
             return .leader(name: name, address: state.members[name]?.address ?? "")
         }
         if isReplicant, state.clusterID == 0, phase.identity.joining.isEmpty { throw .loneReplicant(context.name) }
-        let election = min(Self.longestElection, Int64(context.options.joinTimeoutMilliseconds))
+        let election = min(context.options.timeouts.longestElection, Int64(context.options.joinTimeoutMilliseconds))
         if status != nil, context.runtime.now - pending.ledAt < election { return nil }
         let (reason, next) = ("\(context.name) reaches no leader", "run sluice ctl cluster status on \(context.name)")
         throw pending.hasBegun ? .outcomeUnknown(reason: reason, next: next) : .refused(reason: reason, next: next)

@@ -19,7 +19,7 @@ struct ClusterContext: Sendable {
         self.mesh = mesh
         self.logger = logger
         machine = MetaStateMachine(featureLevel: options.featureLevel, runtime: options.runtime)
-        store = MetaStore(machine: machine, name: NodeName(options.name))
+        store = MetaStore(machine: machine, name: NodeName(options.name), timeouts: options.timeouts)
         calls = BlockingCalls(mesh: mesh, runtime: options.runtime)
         background = options.runtime.makeQueue("cluster-background", isConcurrent: true)
     }

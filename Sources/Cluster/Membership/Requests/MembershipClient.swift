@@ -65,7 +65,7 @@ struct MembershipClient: Sendable {
     /// - Parameter first: nil for this node.
     private func ask(_ request: MembershipRequest, via first: NodeName?) -> MembershipReply {
         let hasOtherID = request.join.map { $0.id != phase.identity.id } ?? false
-        let electionEnd = context.runtime.now + MembershipServer.longestElection
+        let electionEnd = context.runtime.now + context.options.timeouts.longestElection
         var next = first
         var redirections = 0
         while true {

@@ -13,13 +13,12 @@ package struct ClusterHealth: Sendable, Equatable {
 
 /// Ignores failures that are as short as an election or a restart. A recovery counts at once. Pure.
 package struct HealthDebouncer: Sendable {
-    package static let delayMilliseconds: Int64 = 5000
-
+    private let delayMilliseconds: Int64
     private var downSince: [String: Int64] = [:]
     private var noQuorumSince: Int64?
     private var reported = ClusterHealth()
 
-    package init() {}
+    package init(delayMilliseconds: Int64) { self.delayMilliseconds = delayMilliseconds }
 
     /// - Parameter now: monotonic milliseconds.
     /// - Returns: the failures that have lasted for the delay; nil if they are the same as at the last call.
@@ -27,8 +26,8 @@ package struct HealthDebouncer: Sendable {
         downSince = Dictionary(uniqueKeysWithValues: observed.downNodes.map { ($0, downSince[$0] ?? now) })
         noQuorumSince = observed.missingLeader == nil ? nil : noQuorumSince ?? now
         let health = ClusterHealth(
-            downNodes: Set(downSince.filter { now - $0.value >= Self.delayMilliseconds }.keys),
-            missingLeader: now - (noQuorumSince ?? now) < Self.delayMilliseconds ? nil : observed.missingLeader)
+            downNodes: Set(downSince.filter { now - $0.value >= delayMilliseconds }.keys),
+            missingLeader: now - (noQuorumSince ?? now) < delayMilliseconds ? nil : observed.missingLeader)
         defer { reported = health }
         return health == reported ? nil : health
     }

@@ -1,8 +1,5 @@
 /// The steps of a join that an operator or discovery asks for: check both sides, then enter. Thread-safe; blocks.
 struct ClusterJoiner: Sendable {
-    /// Milliseconds after which a silent node is declared down.
-    private static let linkTimeout = 3000
-
     let context: ClusterContext
     let phase: MembershipPhase
     let members: MemberDirectory
@@ -38,7 +35,7 @@ struct ClusterJoiner: Sendable {
         try joinGuard.check(joining: offer, discards: discards)
         let notes = try entry.move(to: offer, via: address.text)
         // So that a status that follows shows them.
-        context.calls.wait(milliseconds: Self.linkTimeout) {
+        context.calls.wait(milliseconds: Int(context.options.timeouts.silence)) {
             members.others.subtracting(offer.missing).isSubset(of: members.alive.keys)
         }
         return notes
@@ -73,7 +70,7 @@ struct ClusterJoiner: Sendable {
         guard !missing.isEmpty, phase.exclusion == nil, case .success(let peer) = context.calls.connect(address.text),
             missing.contains(peer.name.text)
         else { return nil }
-        context.calls.wait(milliseconds: Self.linkTimeout) {
+        context.calls.wait(milliseconds: Int(context.options.timeouts.silence)) {
             members.alive[peer.name.text] != nil || phase.exclusion != nil
                 || exclusions.refusalByMember?.node == peer.name
         }

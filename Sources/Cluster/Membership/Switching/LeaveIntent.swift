@@ -4,8 +4,6 @@ import Synchronization
 /// This node's own ``Departure``. It is recorded while a `cluster leave` runs here, and withdrawn when none does, as after
 /// a refusal or a restart. Thread-safe. [ADR-0047]
 final class LeaveIntent: Sendable {
-    /// Milliseconds for which a leave waits for the other cores before it moves any client.
-    private static let obstacleTimeout = 10_000
     /// Milliseconds between attempts to withdraw.
     private static let retryInterval = 1000
 
@@ -35,7 +33,8 @@ final class LeaveIntent: Sendable {
             try context.store.change(.setDeparture(.draining, id: id))
         }
         var obstacle: MetaFailure?
-        context.runtime.wait(until: context.runtime.now + Int64(Self.obstacleTimeout), every: 50) {
+        // The leave waits for the other cores before it moves any client.
+        context.runtime.wait(until: context.runtime.now + 2 * context.options.timeouts.change, every: 50) {
             obstacle = self.obstacle
             return obstacle?.mayEndByItself != true || context.calls.isStopping
         }
