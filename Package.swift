@@ -1,6 +1,12 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
+// The quick build is SwiftPM's debug configuration. Its flags are here and not in the Makefile, so that `make` and plain
+// `swift build` share it. Each batch parses its whole module, so large batches take less time. [ADR-0034]
+let quickFlags =
+    ["-driver-batch-size-limit", "200", "-index-ignore-system-modules"]
+    + (Context.environment["DEBUG_INFO"] == "dwarf" ? [] : ["-Xfrontend", "-gnone"])
+
 // What every Swift target is built with. Release builds drop the dynamic exclusivity checks (they cost 40 % of the
 // instructions of an event-loop tick); debug builds keep them.
 let settings: [SwiftSetting] = [
@@ -9,11 +15,17 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .treatAllWarnings(as: .error),
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
+    .unsafeFlags(quickFlags, .when(configuration: .debug)),
 ]
 
-// For tests, the command line and administration: optimising takes four times as long as compiling. [ADR-0034]
+// For the command line and administration: optimising takes four times as long as compiling. [ADR-0034]
 let unoptimised =
-    settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+    settings + [
+        .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release)),
+        // Otherwise a start looks up hundreds of generic types by name, and each scans all conformances in the binary.
+        .unsafeFlags(
+            ["-Xfrontend", "-disable-concrete-type-metadata-mangled-name-accessors"], .when(configuration: .release)),
+    ]
 
 // libraft 0.22.x, unpacked there by scripts/fetch-raft.sh: Debian 12's own is of another line.
 let raftFolder = "\(Context.packageDirectory)/.deps/raft"
@@ -268,15 +280,19 @@ let package = Package(
             name: "RuleBench", dependencies: ["RuleEngine", "Topics", "Buffers"], path: "Benchmarks/RuleBench",
             exclude: ["Payloads"], swiftSettings: settings),
 
-        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: unoptimised),
-        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: unoptimised),
+        // Every test target depends on these two.
+        .target(name: "CSerialTests", path: "Tests/CSerialTests"),
+        .target(
+            name: "TestSupport", dependencies: ["CSerialTests"], path: "Tests/TestSupport", swiftSettings: settings),
+        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: settings),
+        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: settings),
         .testTarget(
-            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: unoptimised),
+            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: settings),
         .testTarget(
-            name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: unoptimised),
+            name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: settings),
         .testTarget(
             name: "ConsensusTests", dependencies: ["Consensus", "Storage", "Buffers", log],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         // A simulated network for the real mesh; only for tests.
         .target(
             name: "ClusterSimulation",
@@ -298,32 +314,32 @@ let package = Package(
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
-            swiftSettings: unoptimised),
-        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: unoptimised),
-        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: unoptimised),
+            swiftSettings: settings),
+        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: settings),
+        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: settings),
         .testTarget(
             name: "ConfigSchemaTests", dependencies: ["ConfigSchema", "NodeConfig", "Access"],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "Dispatcher", "RowQueue", "CZlib"],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "ArchiveTests", dependencies: ["Archive", "HTTPClient", "RuleEngine", "Buffers"],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "SinksTests", dependencies: ["Sinks", "Dispatcher", "RowQueue", "HTTPClient", "Storage"],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "AccessTests",
             dependencies: ["Access", "NodeConfig", "ConfigSchema", "Buffers", log],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "ListenersTests", dependencies: ["Listeners", "NodeConfig", "ConfigSchema"],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .testTarget(
             name: "RuleFilesTests",
             dependencies: ["RuleFiles", "Access", "EMQXImport", "EMQXSyntax", "NodeConfig", "HTTPClient"],
-            swiftSettings: unoptimised
+            swiftSettings: settings
         ),
         .testTarget(
             name: "BrokerTests",
@@ -334,7 +350,7 @@ let package = Package(
                 "Storage", "Listeners", "TLS",
                 "Buffers", log,
             ],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
     ],
     cxxLanguageStandard: .cxx17
 )
@@ -343,4 +359,11 @@ let package = Package(
 for target in package.targets where target.swiftSettings != nil && target.name != "Assertions" {
     target.dependencies.append("Assertions")
     target.swiftSettings?.append(.unsafeFlags(["-Xfrontend", "-import-module", "-Xfrontend", "Assertions"]))
+}
+
+for target in package.targets where target.type == .test { target.dependencies.append("TestSupport") }
+
+// Every edit links the programs again, and lld takes a fraction of the default linker's time.
+for target in package.targets where target.type == .executable || target.type == .test {
+    target.linkerSettings = [.unsafeFlags(["-use-ld=lld"], .when(configuration: .debug))]
 }

@@ -105,8 +105,8 @@ def problems(description: dict):
             for line, module, attribute in imports(file):
                 if module not in allowed:
                     yield path, line, f"{target['name']} imports {module}, which Package.swift does not list for it"
-                if attribute == "testable":
-                    yield path, line, "@testable: tests use package API, so that they run on the optimised build too"
+                if attribute == "testable" and target["type"] != "test":
+                    yield path, line, "@testable is for unit tests: this target is in the optimised build too"
                 for folder, patterns, reason in FORBIDDEN:
                     if path.startswith(folder + "/") and any(pattern.match(module) for pattern in patterns):
                         yield path, line, f"{folder} must not import {module}: {reason}"

@@ -51,7 +51,7 @@ enter() {
         kill -0 $! 2>/dev/null || { tail -n 40 /tmp/run.log >&2 && exit 1; }
         sleep 1
     done
-    .build/release/sluice rules try "SELECT jq('.a', payload) AS a FROM \"t\"" --payload '{"a": 1}' --topic t
+    .build/sluice rules try "SELECT jq('.a', payload) AS a FROM \"t\"" --payload '{"a": 1}' --topic t
     kill $!
     wait $! || [[ $? -eq 143 ]]
     make test

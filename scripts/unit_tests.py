@@ -19,6 +19,7 @@ from pathlib import Path
 SUITE_TIMEOUT_SECONDS = 900
 TOTAL = re.compile(r"Test run with (\d+) tests?")
 SKIPPED = re.compile(r"^➜ Test .* skipped.*", re.MULTILINE)
+FAILED = re.compile(r"^. Test (?!run |case ).* failed after ", re.MULTILINE)
 PROGRESS = re.compile(r"^. (Test|Suite) .*(started\.|passed after .*)$")
 
 
@@ -28,6 +29,11 @@ class Result:
     output: str
     seconds: float
     problem: str | None
+
+    @property
+    def failures(self) -> int:
+        """A crash or a timeout counts as one."""
+        return max(1, len(FAILED.findall(self.output))) if self.problem else 0
 
 
 def list_suites(command: list[str], pattern: str) -> Counter[str]:
@@ -43,7 +49,7 @@ def run_suite(command: list[str], suite: str, pattern: str, expected: int) -> Re
     done = subprocess.run(
         ["timeout", "--foreground", str(SUITE_TIMEOUT_SECONDS), *command, "--no-parallel", "--filter", selection],
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-        env={**os.environ, "NO_COLOR": "1", "SLUICE_ASSERTIONS": "1"})
+        env={**os.environ, "NO_COLOR": "1"})
     ran = sum(map(int, TOTAL.findall(done.stdout)))
     problem = None
     if done.returncode == 124:
@@ -75,7 +81,6 @@ def main() -> int:
     parser.add_argument("bundle", type=Path, help="the built sluicePackageTests.xctest")
     parser.add_argument("--filter", default="", help="a regular expression over `Module.Suite/test name`")
     parser.add_argument("--jobs", type=int, default=2 * (os.cpu_count() or 1), help="suites at a time")
-    parser.add_argument("--log", type=Path, help="write the whole output to this file")
     parser.add_argument("--verbose", action="store_true", help="show what passing tests print")
     options = parser.parse_args()
     command = [str(options.bundle.resolve()), "--testing-library", "swift-testing"]
@@ -91,13 +96,16 @@ def main() -> int:
         runs = [pool.submit(run_suite, command, suite, options.filter, count) for suite, count in suites.items()]
         for run in as_completed(runs):
             results.append(run.result())
-            report(results[-1], options.verbose)
-    if options.log:
-        options.log.parent.mkdir(parents=True, exist_ok=True)
-        options.log.write_text("".join(result.output for result in results))
-    failed = [result.suite for result in results if result.problem]
-    outcome = f"failed: {', '.join(failed)}" if failed else "none failed"
-    print(f"unit tests: {suites.total()} in {len(suites)} suites, {outcome}")
+            if not results[-1].problem:
+                report(results[-1], options.verbose)
+    # The failures come last, where they are seen.
+    for result in results:
+        if result.problem:
+            report(result, options.verbose)
+    output = "".join(result.output for result in results)
+    failed, skipped = sum(result.failures for result in results), len(SKIPPED.findall(output))
+    passed = sum(map(int, TOTAL.findall(output))) - len(FAILED.findall(output)) - skipped
+    print(f"unit: {max(passed, 0)} passed, {failed} failed, {skipped} skipped")
     return 1 if failed else 0
 
 

@@ -1,5 +1,6 @@
 import Archive
 import Foundation
+import TestSupport
 import Testing
 
 struct CoverageTests {
@@ -79,7 +80,7 @@ struct CoverageTests {
         return try JSONDecoder().decode(FileEntry.self, from: JSONEncoder().encode(line))
     }
 
-    @Test(arguments: [1...1, 1...30, 26...26, 100...260, 399...399, 350...400, 1...400])
+    @Test(arguments: [1...1, 100...260, 350...400] + (TestSize.isFull ? [1...30, 26...26, 399...399, 1...400] : []))
     func `a ledger finds deleted files in exactly their period, also among its merged runs`(deleted: ClosedRange<Int>)
         throws
     {

@@ -1,6 +1,7 @@
 import Archive
 import Buffers
 import RuleEngine
+import TestSupport
 import Testing
 
 @Suite struct RedactionTests {
@@ -136,7 +137,7 @@ import Testing
         let parts =
             ["{", "}", "[", "]", "\"", "\\", ":", ",", "%", "25", "\\u", "d800", "x", "pin", "card", "П", "{\"a\":\""]
             .map { Array($0.utf8) } + [[0x7F], [0x78], [0x7B], [0xD0], [0xF0], [0x63]]
-        for _ in 0..<3000 {
+        for _ in 0..<TestSize.count(300, full: 3000) {
             let payload = (0..<Int.random(in: 1...12, using: &random)).flatMap { _ in
                 parts[.random(in: parts.indices, using: &random)]
             }

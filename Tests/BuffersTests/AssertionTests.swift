@@ -8,7 +8,7 @@ import Testing
             return true
         }
         assert(condition())
-        #expect(isChecked, "Run the tests with SLUICE_ASSERTIONS=1, as `make test` does.")
+        #expect(isChecked)
     }
 
     @Test func `a false assertion stops the process with its message`() async {

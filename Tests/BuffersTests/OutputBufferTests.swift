@@ -1,11 +1,12 @@
 import Buffers
+import TestSupport
 import Testing
 
 @Suite struct OutputBufferTests {
     private func contents(_ buffer: OutputBuffer) -> [UInt8] { Array(buffer.bytes) }
 
     @Test func `a buffer does what an array does`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for _ in 0..<50 {
             let buffer = OutputBuffer(capacity: Int.random(in: 0...64, using: &generator))
@@ -29,7 +30,7 @@ import Testing
     }
 
     @Test func `integers of every length are written as the standard library writes them`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for _ in 0..<5_000 {
             let value = Int.random(in: .min ... .max, using: &generator) >> Int.random(in: 0...63, using: &generator)

@@ -2,6 +2,7 @@ import Buffers
 import Consensus
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 /// Groups of voters in one process, whose links are cut and whose members end and begin while changes are written.
@@ -64,7 +65,7 @@ import Testing
     @Test func `Five voters have all that was acknowledged, in one order, after any partition and restart`()
         async throws
     {
-        let seed = Self.seed ?? UInt64.random(in: .min ... .max)
+        let seed = Self.seed ?? TestSize.seed
         var generator = SplitMix64(seed: seed)
         let cluster = try await TestCluster.make(5)
         let writers = (0..<3).map { _ in Writer() }

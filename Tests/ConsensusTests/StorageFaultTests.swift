@@ -2,6 +2,7 @@ import Buffers
 import Consensus
 import Foundation
 import Glibc
+import TestSupport
 import Testing
 
 /// What disks, backups and operators do to a member's files. A start may be refused, with the file's name; it may never be one that
@@ -76,7 +77,7 @@ import Testing
     func `Whatever is wrong with a file, no start misses an acknowledged entry`(entries: Int) async throws {
         let cluster = TestCluster()
         let (image, state) = try await killed(cluster, entries: entries)
-        let seed = Self.seed ?? UInt64.random(in: .min ... .max)
+        let seed = Self.seed ?? TestSize.seed
         var generator = SplitMix64(seed: seed)
         let files = try FileManager.default.subpathsOfDirectory(atPath: image).sorted()
             .filter { path in

@@ -1,5 +1,6 @@
 import Buffers
 import MQTTCodec
+import TestSupport
 import Testing
 
 @Suite struct EncoderTests {
@@ -23,7 +24,7 @@ import Testing
     }
 
     @Test func `a PUBLISH is written as its packet is, in the size foretold`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for _ in 0..<3_000 {
             writePublish(&generator, seed)

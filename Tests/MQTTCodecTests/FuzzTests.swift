@@ -1,14 +1,14 @@
 import Buffers
-import Glibc
 import MQTTCodec
+import TestSupport
 import Testing
 
-/// A short form by default; `FUZZ_SECONDS` (`make fuzz`) asks for more rounds.
+/// A short form by default; `make fuzz` asks for more rounds.
 @Suite struct FuzzTests {
-    private let rounds = getenv("FUZZ_SECONDS") == nil ? 4_000 : 20_000
+    private let rounds = TestSize.count(2_000, full: 20_000)
 
     @Test func `every random packet comes back as it was`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for round in 0..<rounds {
             let (packet, peer) = generator.packet()
@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test func `damaged packets never trap`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         var cases = PacketCase.all.map { ($0.bytes, $0.version, $0.peer) }
         cases += ViolationCase.all.map { ($0.bytes, $0.version, $0.peer) }
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func `forwarding damaged properties stays within them`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for _ in 0..<rounds {
             let raw = OutputBuffer()

@@ -1,5 +1,6 @@
 import Buffers
 import MQTTCodec
+import TestSupport
 import Testing
 
 @Suite struct PublishViewTests {
@@ -64,7 +65,7 @@ import Testing
     }
 
     @Test func `what a server forwards of decoded properties is what it forwards of raw ones`() throws {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         for _ in 0..<2_000 {
             let properties = generator.properties(.publish, from: .server)

@@ -1,5 +1,6 @@
 import Buffers
 import MQTTCodec
+import TestSupport
 import Testing
 
 @Suite struct UTF8TextTests {
@@ -31,7 +32,7 @@ import Testing
     }
 
     @Test func `the check agrees with the standard library on random bytes`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var generator = SplitMix64(seed: seed)
         let likely: [UInt8] = [
             0x41, 0x7F, 0x80, 0xBF, 0xC2, 0xE0, 0xA0, 0xED, 0x9F, 0xF0, 0x90, 0xF4, 0x8F, 0xEF, 0x01,

@@ -2,6 +2,7 @@ import Access
 import ConfigSchema
 import EMQXImport
 import EMQXSyntax
+import TestSupport
 import Testing
 
 /// Random `acl.conf` files, imported, against a plain model of EMQX's `emqx_authz_rule` before and since 5.8.2.
@@ -112,7 +113,7 @@ struct `An imported access list` {
         ("5.8.1", [true]), ("5.8.2", [false]), ("6", [false]), ("5.8", [true, false]), ("latest", [true, false]),
     ]
 
-    @Test(arguments: [UInt64(1), 2], versions)
+    @Test(arguments: TestSize.count([UInt64(1)], full: [1, 2]), versions)
     func `never allows what EMQX denies`(seed: UInt64, emqx: (version: String, matchesDollar: [Bool])) throws {
         var random = SplitMix(state: seed)
         var counts = (emqx: 0, both: 0)
@@ -127,7 +128,7 @@ struct `An imported access list` {
                 "{\($0.allows ? "allow" : "deny"), \($0.parts[0].text), \($0.parts[1].text), [\($0.parts[2].text)]}.\n"
             }.joined()
             let imported = try Self.imported(text, version: emqx.version)
-            for _ in 0..<300 {
+            for _ in 0..<TestSize.count(80, full: 300) {
                 var (client, request) = Self.sample(&random)
                 request.matchesDollar = emqx.matchesDollar.randomElement(using: &random) ?? true
                 let expected = rules.first { $0.parts.allSatisfy { $0.matches(client, request) } }?.allows

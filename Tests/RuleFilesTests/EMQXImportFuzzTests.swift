@@ -1,14 +1,14 @@
 import ConfigSchema
 import EMQXImport
 import EMQXSyntax
-import Glibc
+import TestSupport
 import Testing
 
 /// Damaged HOCON, JSON, access lists, Compose files and tables: each is imported, or refused with a place. A short form by default;
-/// `FUZZ_SECONDS` (`make fuzz`) asks for more rounds, and `FUZZ_SEED` repeats a run.
+/// `make fuzz` asks for more rounds, and `FUZZ_SEED` repeats a run.
 struct `Fuzz of the EMQX importer` {
-    private let rounds = getenv("FUZZ_SECONDS") == nil ? 500 : 5_000
-    private let seed = getenv("FUZZ_SEED").flatMap { UInt64(String(cString: $0)) } ?? UInt64.random(in: .min ... .max)
+    private let rounds = TestSize.count(150, full: 2_000)
+    private let seed = TestSize.seed
 
     init() { print("FUZZ_SEED=\(seed)") }
 

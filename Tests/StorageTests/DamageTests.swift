@@ -1,6 +1,7 @@
 import Buffers
 import Glibc
 import Storage
+import TestSupport
 import Testing
 
 @Suite struct DamageTests {
@@ -124,7 +125,7 @@ import Testing
         }
         #expect(whole.queues.values.reduce(0) { $0 + $1.count } == Self.count + 3 * Self.count / 10)
         var random = SplitMix64(seed: clean ? 1 : 2)
-        for round in 0..<250 {
+        for round in 0..<TestSize.count(80, full: 250) {
             let copy = original.copy()
             guard let name = (copy.logs + (keepsSnapshot && clean ? ["snapshot"] : [])).randomElement(using: &random)
             else { return }

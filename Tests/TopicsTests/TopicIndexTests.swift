@@ -1,4 +1,5 @@
 import Buffers
+import TestSupport
 import Testing
 import Topics
 
@@ -37,7 +38,7 @@ struct TopicIndexTests {
     }
 
     @Test func `inserting and removing at random agrees with matching every filter by itself`() {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var random = SplitMix64(seed: seed)
         let levels = ["a", "ab", "b", "", "+", "device", String(repeating: "long", count: 10), "$x", "长"]
         let index = TopicIndex<Int>()

@@ -2,6 +2,7 @@ import Buffers
 import Cluster
 import Consensus
 import Foundation
+import TestSupport
 import Testing
 
 @Suite("Nodes come and go") struct MembershipPlanTests {
@@ -65,7 +66,7 @@ import Testing
         #expect(output == (parts.count > 1 ? String(parts[1]) : ""))
     }
 
-    @Test(arguments: 1...40 as ClosedRange<UInt64>, [7, ClusterFeatures.level])
+    @Test(arguments: 1...TestSize.count(8, full: 40) as ClosedRange<UInt64>, [7, ClusterFeatures.level])
     func `Joins and leaves in any order keep a quorum and a complete store, and come to an end`(
         seed: UInt64, level: UInt32
     ) throws {

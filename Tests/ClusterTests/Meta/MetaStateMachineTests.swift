@@ -1,6 +1,7 @@
 import Buffers
 import Cluster
 import Consensus
+import TestSupport
 import Testing
 
 @Suite("Replicated state") struct MetaStateMachineTests {
@@ -73,7 +74,7 @@ import Testing
 
     private func bytes(_ machine: MetaStateMachine) -> [UInt8] { machine.encodeSnapshot().flatMap { $0 } }
 
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(arguments: 1...TestSize.count(8, full: 40) as ClosedRange<UInt64>)
     func `The same commands make the same snapshot, with a snapshot and a restore in between`(_ seed: UInt64) throws {
         let commands = Self.commands(seed: seed, count: 600)
         let first = MetaStateMachine()

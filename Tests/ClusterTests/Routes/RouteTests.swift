@@ -1,9 +1,10 @@
 import Buffers
 import Cluster
+import TestSupport
 import Testing
 
 @Suite struct RouteTests {
-    @Test(arguments: 1...15)
+    @Test(arguments: 1...TestSize.count(5, full: 15))
     func `all nodes come to the union of what each subscribes to`(_ seed: UInt64) throws {
         let (count, problems) = try RouteSimulation.runAll(in: "routes", seed: seed)
         #expect(count >= 5)
@@ -70,7 +71,7 @@ import Testing
 
     @Test func `a late node is not waited for until it has caught up`() {
         var confirmations = RouteConfirmations()
-        let timeout = RouteConfirmations.timeout
+        let timeout = ClusterTimeouts.standard.answer
         confirmations.beginDump(to: 7, now: 0)
         confirmations.endDump(to: 7, batch: 1)
         #expect(confirmations.checkTimeouts(now: timeout - 1) == [])

@@ -1,4 +1,5 @@
 import Cluster
+import TestSupport
 import Testing
 import Topics
 
@@ -9,7 +10,7 @@ import Topics
     private let mine = ByteString("mine")
     private let other = ByteString("other")
 
-    @Test(arguments: 1...200)
+    @Test(arguments: 1...TestSize.count(40, full: 200))
     func `of clients that want a filter on linked nodes one gets it`(_ seed: UInt64) {
         var nodes = SimulatedExclusives(4, seed: seed)
         nodes.connectAll()
@@ -23,7 +24,7 @@ import Topics
         }
     }
 
-    @Test(arguments: 1...200)
+    @Test(arguments: 1...TestSize.count(40, full: 200))
     func `after any partitions and moves at most one client has a filter, and it can be had`(_ seed: UInt64) {
         var nodes = SimulatedExclusives(4, seed: seed)
         for round in 0..<20 {

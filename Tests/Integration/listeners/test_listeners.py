@@ -123,7 +123,7 @@ def test_no_more_connections_than_allowed(sluice, certificates, kind):
     broker, connect = start(sluice, kind, {"max_connections": 3}, certificates)
     clients = [connect() for _ in range(3)]
     for _ in range(5):
-        with pytest.raises((Closed, ConnectionError, ssl.SSLEOFError)):
+        with pytest.raises((Closed, ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)):
             connect()
     clients.pop().close()
     wait_for(lambda: connections(broker, kind) == 2, what="a place to be free")

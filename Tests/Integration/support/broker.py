@@ -143,7 +143,7 @@ class Sluice:
         self._lines = []
         self.process = subprocess.Popen(
             [*(self.wrapper or UNPRIVILEGED), self.program, "start", "--config", str(self.config)], cwd=self.folder, env=self.environment,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, process_group=0)
         self._readers = [threading.Thread(target=self._read, args=(stream,), daemon=True)
                          for stream in (self.process.stdout, self.process.stderr)]
         for reader in self._readers:

@@ -18,7 +18,7 @@ USER = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid(
 
 def program(name):
     found = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
-    assert found, "PostgreSQL is missing; `make test` installs it"
+    assert found, "PostgreSQL is missing; `make setup-all` installs it"
     return str(found[-1])
 
 
@@ -111,7 +111,7 @@ class Postgres:
 def pgbouncer(database, **settings):
     """Yields the port of a pooler in transaction mode, with one server connection that all its clients share."""
     path = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin")
-    assert path, "PgBouncer is missing; `make test` installs it"
+    assert path, "PgBouncer is missing; `make setup-all` installs it"
     folder, port = short_folder(), free_port()
     settings = {
         "listen_addr": "127.0.0.1",

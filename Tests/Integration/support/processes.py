@@ -14,7 +14,7 @@ PASSWORD = "database-password"
 
 def program(name):
     path = shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin")
-    assert path, f"{name} is missing; `make test` installs it"
+    assert path, f"{name} is missing; `make setup-all` installs it"
     return path
 
 

@@ -1,5 +1,6 @@
 import Buffers
 import RuleEngine
+import TestSupport
 import Testing
 
 /// A payload is compared with those before it on its topic. Whatever came before, it must give what it gives alone.
@@ -97,11 +98,11 @@ import Testing
     /// - Parameter elements: makes payloads of 130, 900, 2,200 and 5,000 bytes.
     @Test(arguments: [0, 20, 54, 125])
     func `damaged payloads fail as they do alone`(_ elements: Int) throws {
-        let seed = UInt64.random(in: .min ... .max)
+        let seed = TestSize.seed
         var random = RandomSource(seed: seed)
         let pair = try Pair(Self.statement)
         let marks = Array("\"\\{}[],:.-0e \u{0}".utf8)
-        for round in 0..<4_000 {
+        for round in 0..<TestSize.count(400, full: 4_000) {
             let temp = "\(Int.random(in: 0...120, using: &random)).\(Int.random(in: 0...99, using: &random))"
             let rows = (0..<elements).map { _ in
                 #",{"v":\#(Int.random(in: 100...999, using: &random)).5,"unit":"°C","n":"\#("ab".randomElement(using: &random) ?? "a")"}"#

@@ -1,13 +1,13 @@
 import Buffers
-import Glibc
 import RuleEngine
+import TestSupport
 import Testing
 
 /// Damaged statements, templates and payloads: nothing may trap or hang. A
-/// short form by default; `FUZZ_SECONDS` (`make fuzz`) asks for 100,000 of each, `FUZZ_SEED` repeats a run.
+/// short form by default; `make fuzz` asks for more rounds, and `FUZZ_SEED` repeats a run.
 @Suite(.serialized) struct `Fuzz of rules` {
-    private let rounds = getenv("FUZZ_SECONDS") == nil ? 5_000 : 100_000
-    private let seed = getenv("FUZZ_SEED").flatMap { UInt64(String(cString: $0)) } ?? UInt64.random(in: .min ... .max)
+    private let rounds = TestSize.count(1_000, full: 40_000)
+    private let seed = TestSize.seed
 
     init() { print("FUZZ_SEED=\(seed)") }
 

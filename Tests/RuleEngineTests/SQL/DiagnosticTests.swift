@@ -1,4 +1,5 @@
 import RuleEngine
+import TestSupport
 import Testing
 
 @Suite struct `Diagnostics of a statement` {
@@ -53,7 +54,7 @@ import Testing
 
     @Test(arguments: ["a,", "1,", "*,", "payload.a as b.c,", "a=1,", "'a',", "[a],", "f(a),"])
     func `the longest statements are compiled or refused with a diagnostic`(field: String) throws {
-        let count = 64_000 / field.utf8.count
+        let count = TestSize.count(4000, full: 64_000) / field.utf8.count
         let sql = "SELECT " + String(repeating: field, count: count) + "a FROM t WHERE a = 1"
         let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "r")
         #expect(rule != nil || diagnostics.contains { $0.severity == .error })
@@ -69,7 +70,7 @@ import Testing
             "FOREACH payload.list as l DO l.a as a.b[-0], -1.5e3 * 2 INCASE l > 1 FROM '$events/client_connected' -- c\n WHERE true",
         ]
         var random = RandomSource(seed: 20_261_124)
-        for round in 0..<3000 {
+        for round in 0..<TestSize.count(1000, full: 3000) {
             var bytes = Array(seeds[round % 2].utf8)
             for _ in 0...Int.random(in: 0..<4, using: &random) {
                 let position = Int.random(in: 0..<bytes.count, using: &random)

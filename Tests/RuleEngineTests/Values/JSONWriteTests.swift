@@ -1,5 +1,6 @@
 import Buffers
 import RuleEngine
+import TestSupport
 import Testing
 
 /// Values and, beside them, the JSON text that they must come to, put together in the plainest way.
@@ -76,7 +77,7 @@ private struct RandomValues {
 /// What a value is written as, whatever its neighbours are and however much room the output has left.
 @Suite struct JSONWriteTests {
     @Test func `arrays and objects of all kinds of values are written in full`() throws {
-        let seed = UInt64.random(in: 0 ... .max)
+        let seed = TestSize.seed
         for round in 0..<400 {
             let bench = Workbench()
             var values = RandomValues(random: SplitMix64(seed: seed &+ UInt64(round)), bench: bench)

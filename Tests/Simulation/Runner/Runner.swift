@@ -14,6 +14,8 @@ struct Runner {
 
     private var histories = 0
     private var simulatedMilliseconds: Int64 = 0
+    private var finishedSeeds = 0
+    private var failedSeeds: Set<UInt64> = []
     private var knownCount = 0
     private var unexpectedCount = 0
     private var fixedCount = 0
@@ -59,6 +61,7 @@ struct Runner {
             if first != outcome { outcome.failures.append(.init(check: .notRepeatable, detail: "two runs differ")) }
         }
         for situation in outcome.reached { reached[situation, default: 0] += 1 }
+        finishedSeeds += 1
         report(outcome.failures, of: process.seed)
         if options.updatesKnown { known.update(seed: process.seed, to: outcome.failures) }
     }
@@ -75,6 +78,7 @@ struct Runner {
                 print("known check: \(name) \(failure.detail)")
             } else {
                 unexpectedCount += 1
+                failedSeeds.insert(seed)
                 if options.stoppingChecks.contains(failure.check) { isStopping = true }
                 print("FAILED: \(name) \(failure.detail)\n  replay: make simulate SEEDS=\(seed) TRACE=1")
             }
@@ -100,5 +104,6 @@ struct Runner {
             "Simulation: \(histories) histories, \(unexpectedCount) unexpected failures, \(knownCount) known, "
                 + "\(fixedCount) no longer failing; a history simulates \(Int(simulatedMilliseconds) / histories / 1000) s "
                 + "in \(hundredths / 100) CPU s")
+        print("seeds: \(finishedSeeds - failedSeeds.count) passed, \(failedSeeds.count) failed")
     }
 }

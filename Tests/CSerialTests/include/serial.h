@@ -1,0 +1,1 @@
+// SwiftPM needs a header. Nothing imports this module.
