@@ -2,16 +2,27 @@
 
 import contextlib
 import os
+import re
 
 import pytest
 
 from support.access import Service
 from support.broker import Sluice, binary
 from support.certificates import make_certificates
-from support.cluster import starter
+from support.cluster import TOLERANT, starter
 from support.disk import SmallDisk
 from support.http_receiver import FaultyReceiver, FlaskReceiver
 from support.mqtt import Client, unique
+
+
+def pytest_addoption(parser):
+    parser.addoption("--soak-only", action="store_true", help="leave out the tests that `make test-all` runs in the same form")
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("soak_only"):
+        sized = {path for path in {item.path for item in items} if re.search(r"support\.(sizes|oracles)", path.read_text())}
+        items[:] = [item for item in items if item.path in sized or item.get_closest_marker("soak")]
 
 
 def pytest_sessionstart(session):
@@ -49,9 +60,9 @@ def sluice(request):
 
 
 @pytest.fixture
-def cluster(sluice):
+def cluster(sluice, request):
     """Starts nodes that share a cookie: `cluster("n1")`, `cluster("r4", role="replicant")`; `config` goes on top."""
-    return starter(sluice)
+    return starter(sluice, None if request.node.get_closest_marker("failure_detection") else TOLERANT)
 
 
 @pytest.fixture

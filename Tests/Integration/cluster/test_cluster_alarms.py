@@ -6,6 +6,8 @@ from support.cluster import cores, leader, member, name, rule_ids, status
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
+pytestmark = pytest.mark.failure_detection
+
 
 def alarms(node) -> dict[str, str]:
     return {alarm["name"]: alarm["message"] for alarm in node.ask("alarms activated")}

@@ -128,6 +128,7 @@ def test_wills_of_a_node_that_stops_reach_clients_of_others(cluster, topic):
             watcher.until(lambda: any(message.payload == b"gone" for message in watcher.messages), what="the will")
 
 
+@pytest.mark.failure_detection
 def test_what_was_acknowledged_right_before_a_node_stops_reaches_clients_of_others(cluster, topic):
     """The other node takes nothing until the first one is on its way out."""
     near, far = cores(cluster, "n1", "n2", config=ENDLESS)

@@ -24,6 +24,8 @@ from support.mqtt import Client, unique
 from support.sizes import size
 from support.waiting import holds_for, wait_for
 
+pytestmark = pytest.mark.failure_detection
+
 ROUNDS = size(0, 3, "CHAOS_ROUNDS")
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts a small file system, which needs root")
 

@@ -10,7 +10,7 @@ import pytest
 
 from support.access import BUILT_IN, connack, suback
 from support.broker import Sluice
-from support.cluster import cores, member, starter, status, wait_for_nodes
+from support.cluster import TOLERANT, cores, member, starter, status, wait_for_nodes
 from support.faults import TAKEN_OVER, heal, homes, separate
 from support.mqtt import Client, Closed, Will, unique
 from support.sizes import size
@@ -31,7 +31,7 @@ def trio():
         return nodes[-1]
 
     try:
-        yield cores(starter(start), "n1", "n2", "n3")
+        yield cores(starter(start, TOLERANT), "n1", "n2", "n3")
         for broker in nodes:
             broker.terminate()
     finally:
@@ -435,6 +435,7 @@ def wait_at_the_door(node, name):
     return client
 
 
+@pytest.mark.failure_detection
 def test_a_node_that_stood_still_asks_the_others_for_sessions_before_it_lets_clients_in(cluster, topic):
     """They wait at its door. [MQTT-3.2.2-3]"""
     nodes = cores(cluster, "n1", "n2", "n3")
@@ -489,6 +490,7 @@ def nothing_comes_again(client, publisher, topic, payloads):
     assert not again, f"{len(again)} QoS 2 messages came twice"
 
 
+@pytest.mark.failure_detection
 def test_a_client_that_comes_back_to_a_node_that_stood_still_gets_nothing_twice(cluster, topic):
     """It waits at the node's door when that goes on, and still takes itself for the session's holder."""
     nodes = cores(cluster, "n1", "n2", "n3")

@@ -5,9 +5,11 @@ import secrets
 import struct
 import subprocess
 
+import pytest
+
 from support.broker import ROOT, free_port
 from support.cluster import KEEPING, alarms, cores, member, name, wait_for_nodes
-from support.doctor import codes, describe, examine, only, run, wait_for_codes, wait_until
+from support.doctor import codes, describe, examine, note_codes, only, run, wait_for_codes, wait_until
 from support.faults import heal, rule, separate
 from support.mqtt import Client
 from support.rule_texts import file_rule, webhook_rule
@@ -16,6 +18,7 @@ from support.waiting import wait_for
 ARCHIVE = 'version: 1\narchive:\n  flow: {trigger: "in/#", copies: 1}\n'
 
 
+@pytest.mark.failure_detection
 def test_a_cluster_from_two_core_nodes_to_the_loss_of_its_quorum(cluster, tmp_path):
     library, clock = tmp_path / "wall_clock.so", tmp_path / "seconds"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/wall_clock.c", "-ldl"], check=True)
@@ -35,7 +38,7 @@ def test_a_cluster_from_two_core_nodes_to_the_loss_of_its_quorum(cluster, tmp_pa
     wait_for_nodes(nodes, 3)
     report = wait_for_codes(n2)
     assert set(report["checks"].values()) == {"passed"} and {"links", "clocks"} <= set(report["checks"])
-    assert [note["code"] for note in report["notes"]] == ["shared_host"]
+    assert note_codes(report) == ["shared_host"]
     assert [(loss["quorum"], loss["sessions"]) for loss in report["loss"]] == [(False, False)] * 3
 
     # What only n2 has.

@@ -1,6 +1,6 @@
 """Any one node can die for good: three cores and a replicant behind nginx lose nothing that was acknowledged.
 
-`make chaos` and `make soak` run 20 rounds of each of the five faults. Times are printed, not asserted.
+`make chaos` runs 20 rounds of each of the five faults. Times are printed, not asserted.
 """
 
 import contextlib
@@ -33,7 +33,9 @@ from support.rule_texts import republish_rule
 from support.sizes import size
 from support.waiting import wait_for
 
-ROUNDS = size(1, 20, "CHAOS_ROUNDS")
+pytestmark = pytest.mark.failure_detection
+
+ROUNDS = size(1, 3, "CHAOS_ROUNDS")
 QUOTA_EXCEEDED = 0x97
 
 

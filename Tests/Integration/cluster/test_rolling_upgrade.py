@@ -7,20 +7,22 @@ from collections.abc import Iterator
 
 import pytest
 
-from support import doctor, new_types
-from support.broker import Refused, Sluice, binary, free_port, merge
-from support.cluster import alarms, leader, status
+from support import doctor
+from support.broker import Sluice, binary, merge
+from support.cluster import leader, status
 from support.mqtt import Client, Closed, unique
-from support.redis_server import Redis
 from support.replication import PERSISTENT, SHORT_LOG, UNLIMITED, Load, Site, leave_session, log_leader, publish, resume
 from support.rule_texts import webhook_rule
-from support.servers import rule_file
 from support.state import hook, reading, rows, rule_text, wait_for_rows, wait_for_state
 from support.waiting import wait_for
 
 PREVIOUS_BIN = os.environ.get("PREVIOUS_BIN")
 
-pytestmark = [pytest.mark.soak, pytest.mark.skipif(not PREVIOUS_BIN, reason="PREVIOUS_BIN names no binary")]
+pytestmark = [
+    pytest.mark.soak,
+    pytest.mark.failure_detection,
+    pytest.mark.skipif(not PREVIOUS_BIN, reason="PREVIOUS_BIN names no binary"),
+]
 
 
 def use_previous(node: Sluice) -> Sluice:
@@ -45,9 +47,9 @@ def upgrade(node: Sluice) -> None:
 
 
 @pytest.fixture
-def site(cluster, request) -> Iterator[Site]:
+def site(cluster) -> Iterator[Site]:
     """Three cores and a replicant of the previous release, with short Raft logs."""
-    config = merge(merge(UNLIMITED, SHORT_LOG), getattr(request, "param", {}))
+    config = merge(UNLIMITED, SHORT_LOG)
 
     def start(name: str, role: str) -> Sluice:
         return use_previous(cluster(name, role=role, config=config, run=False)).start()
@@ -183,7 +185,7 @@ def test_a_rolling_upgrade_loses_no_acknowledged_message(site, faulty_receiver, 
             load.wait_for_progress()
             check_between_nodes(site, stage)
     wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
-    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the new feature level")
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the feature level")
 
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
@@ -221,28 +223,15 @@ def test_alarms_windows_and_previous_values_go_on_through_an_upgrade(site, fault
     wait_for(lambda: sum(row["n"] for row in rows(counts)) == 30, what=lambda: rows(counts))
 
 
-def test_new_types_of_actions_wait_for_the_last_node(site):
-    first, *others = site.nodes
-    with contextlib.closing(Redis()) as server, server.start().client() as reader:
-        for node in site.nodes:
-            node.environment.update(server.environment)
-        upgrade(first)
-        wait_until_ready(site)
-        action = server.keys | {"command_template": ["SADD", "seen", "${payload}"]}
-        first.write_rules("out.yaml", rule_file("redis", action)["out.yaml"])
-        wait_for(lambda: "rules_not_loaded" in alarms(first), what=site.logs)
-        for node in others:
-            for name, _, text in new_types.rule_files(free_port()):
-                with pytest.raises(Refused, match=f"needs feature level 8 for the type {name}: .* an older version"):
-                    first.ask("rules apply", "a.yaml", text)
-            assert not any(member.ask("rules list") for member in site.nodes)
+def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):
+    with under_load(site, site.cores[0], faulty_receiver()) as load:
+        for stage, node in enumerate(site.nodes):
+            node.environment["SLUICE_CLUSTER__FAILURE_TIMEOUT"] = "15s"
             upgrade(node)
             wait_until_ready(site)
-        wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what=site.logs)
-        wait_for(lambda: "rules_not_loaded" not in alarms(first), what=site.logs)
-        for number, node in enumerate(site.nodes):
-            publish(node, "in/a", [b"%d" % number])
-        wait_for(lambda: reader.scard("seen") == len(site.nodes), what=site.logs)
+            load.wait_for_progress()
+            check_between_nodes(site, stage)
+            assert not any("The node is unfit" in member.output for member in site.nodes), site.logs()
 
 
 def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiver):
@@ -259,8 +248,7 @@ def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiv
     backlog.check(site.nodes)
 
 
-@pytest.mark.parametrize("site", [{"cluster": {"feature_level": 6}}], indirect=True, ids=["level 6"])
-def test_a_cluster_at_the_level_of_0_2_keeps_its_backlog_and_its_pause(site, faulty_receiver):
+def test_an_action_keeps_its_backlog_and_its_pause(site, faulty_receiver):
     receiver = faulty_receiver()
     with under_load(site, site.cores[0], receiver) as load:
         [sink] = [sink["name"] for sink in site.cores[0].ctl_json("sinks", "list")]
@@ -269,7 +257,6 @@ def test_a_cluster_at_the_level_of_0_2_keeps_its_backlog_and_its_pause(site, fau
             upgrade(node)
             wait_until_ready(site)
             load.wait_for_progress()
-        wait_for(lambda: all(status(node)["feature_level"] == 7 for node in site.nodes), 20, site.logs)
         assert all(node.ask("sinks show", sink)["paused"] for node in site.nodes)
         site.cores[0].ctl("sinks", "resume", sink)
 
@@ -282,7 +269,6 @@ def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_r
             load.wait_for_progress()
             upgrade(node)
             wait_until_ready(site)
-        wait_for(lambda: status(core)["feature_level"] == 8, what="the new feature level")
         rule = webhook_rule("all", "+/+/1", receiver.url, select="topic, payload", options="      senders: 3")
         core.write_rules("all.yaml", rule)
         core.ask("rules reload")
@@ -296,31 +282,22 @@ def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_r
         assert numbers == sorted(numbers), topic
 
 
-@pytest.mark.parametrize("site", [{"cluster": {"feature_level": 7}}], indirect=True, ids=["level 7"])
-def test_a_core_returns_to_the_previous_release_only_when_it_is_wiped(site, faulty_receiver):
+def test_a_core_returns_to_the_previous_release(site, faulty_receiver):
     core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:
         for node in site.nodes:
             upgrade(node)
             wait_until_ready(site)
         core.terminate()
-        use_previous(core).launch()
-        assert core.exit_code() == 1 and "Raft log is missing" in core.output, core.output
-        # The attempt has done no harm.
-        use_current(core).start(60)
-        wait_until_ready(site)
-        with site.wiped(core):
-            use_previous(core)
+        use_previous(core).start(60)
         wait_until_ready(site)
         load.wait_for_progress()
 
 
-def test_doctor_does_not_pass_a_node_of_the_previous_release(cluster):
+def test_doctor_checks_the_nodes_of_both_releases(cluster):
     old = use_previous(cluster("n1", run=False)).start()
-    new = cluster("n2", config={"cluster": {"feature_level": 7}})
+    new = cluster("n2")
     new.ask("cluster join", old.mesh, timeout=60)
-    # The old node cannot pass on the new one's facts.
-    for asked, more in ((new, []), (old, ["node_not_checked"])):
-        report = doctor.wait_for_codes(asked, "even_core_nodes", "node_too_old", "versions_differ", *more)
-        assert doctor.only(report, "node_too_old")["nodes"][0] == "n1@127.0.0.1"
-        assert report["checks"]["certificates"] == report["checks"]["clocks"] == "unknown"
+    for asked in (new, old):
+        report = doctor.wait_for_codes(asked, "even_core_nodes", "versions_differ")
+        assert report["checks"]["certificates"] == report["checks"]["clocks"] == "passed"

@@ -9,7 +9,7 @@ import pytest
 
 from support.api import brokers
 from support.broker import Refused, Sluice
-from support.cluster import KEEPING, alarms, name, starter, status, wait_for_nodes
+from support.cluster import KEEPING, TOLERANT, alarms, name, starter, status, wait_for_nodes
 from support.mqtt import PUBACK, Client, unique
 from support.replication import log_leader, logs
 from support.state import hook, rule_text
@@ -152,7 +152,7 @@ class Webhook:
 @pytest.fixture(scope="module")
 def nodes():
     with brokers() as start:
-        yield start_cores(starter(start))
+        yield start_cores(starter(start, TOLERANT))
 
 
 @pytest.fixture

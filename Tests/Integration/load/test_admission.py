@@ -264,6 +264,7 @@ def test_a_full_sink_holds_its_delayed_messages_and_no_others(sluice, client, fa
     wait_for(lambda: arrived() == payloads, 60, lambda: f"{len(arrived())} rows")
 
 
+@pytest.mark.failure_detection
 def test_nothing_is_acknowledged_before_its_republished_message_is_committed(cluster, client, closing, faulty_receiver):
     remote = closing(Mosquitto()).start()
     rule = republish('SELECT payload FROM "$bridges/mqtt:down"')

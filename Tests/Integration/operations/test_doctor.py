@@ -14,7 +14,7 @@ from support.broker import ROOT, UNPRIVILEGED, binary, clean_environment, free_p
 from support.certificates import Authority
 from support.cluster import alarms
 from support.disk import fill, lasting_disk
-from support.doctor import codes, describe, examine, only, run, wait_for_codes, wait_until
+from support.doctor import codes, describe, examine, note_codes, only, run, wait_for_codes, wait_until
 from support.namespaces import namespaces
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
@@ -44,7 +44,7 @@ def test_the_demo_is_healthy_and_never_when_it_cannot_be_asked(sluice, client):
     client(node).publish("demo/x", b"1", qos=1)
     report = wait_for_codes(node)
     assert set(report["checks"].values()) == {"passed"}
-    assert sorted(note["code"] for note in report["notes"]) == ["actions_untried", "single_node"]
+    assert note_codes(report) == ["actions_untried", "single_node"]
     assert [(loss["node"], loss["sessions"]) for loss in report["loss"]] == [("sluice@127.0.0.1", True)]
     lines = run(node).stdout.splitlines()
     assert (

@@ -75,7 +75,8 @@ def test_the_key_signs_and_is_shown_nowhere(sluice, client, faulty_receiver, tmp
         "trace": trace(broker, message["id"]),
         "dead letters": broker.ask("dlq show"),
         "log": broker.output,
-        "data": [file.read_bytes() for file in broker.data.rglob("*") if file.is_file()],
     }
     assert "hmac_sha256('${env:KEY}', payload) = clientid" in shown["coverage"], shown["coverage"]
     assert [place for place, text in shown.items() if "the-key-of" in str(text).lower()] == []
+    files = [file for file in broker.data.rglob("*") if file.is_file()]
+    assert [file for file in files if b"the-key-of" in file.read_bytes().lower()] == []

@@ -139,6 +139,7 @@ def test_requests_that_the_next_leader_repeats_have_the_same_keys(cluster, clien
     assert_one_key_per_row(receiver)
 
 
+@pytest.mark.failure_detection
 def test_a_deposed_leader_forgets_its_rows(cluster, client, outage):
     nodes = cores(cluster, "a", "b", "c", rules=rule_file(rule("hook", outage.url, "batch: {max_messages: 5}")))
     publish(client(nodes[0], "c"), range(50))

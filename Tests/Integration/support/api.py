@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from .broker import Sluice, free_port, merge
-from .cluster import KEEPING, starter, wait_for_nodes
+from .cluster import KEEPING, TOLERANT, starter, wait_for_nodes
 from .operations import UnixConnection
 from .waiting import HANG_TIMEOUT
 
@@ -198,4 +198,4 @@ def brokers():
 @contextlib.contextmanager
 def shared_cluster(**options):
     with brokers() as start:
-        yield serve_cluster(starter(start), **options)
+        yield serve_cluster(starter(start, TOLERANT), **options)

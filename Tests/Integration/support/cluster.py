@@ -9,9 +9,11 @@ from .waiting import wait_for
 
 # Nodes that are stopped redirect no clients, like those that die.
 KEEPING = {"shutdown": {"drain_timeout": "0s"}}
+# For tests that are not about failure detection: on a busy machine, a pause must not start an election.
+TOLERANT = {"failure_timeout": "9s"}
 
 
-def starter(start):
+def starter(start, cluster_keys=None):
     """`start`, which makes a broker of a configuration, for nodes that share a cookie: `cluster("r4", role="replicant")`."""
     cookie = secrets.token_hex(32)
 
@@ -19,7 +21,7 @@ def starter(start):
         mesh = f"127.0.0.1:{free_port()}"
         broker = start(merge({
             "node": {"name": f"{name}@127.0.0.1", "role": role, "cookie": "${env:COOKIE}"},
-            "cluster": {"name": "test", "listen": mesh, "advertise": mesh},
+            "cluster": {"name": "test", "listen": mesh, "advertise": mesh, **(cluster_keys or {})},
         }, config or {}), env={"COOKIE": cookie, **(env or {})}, **kwargs)
         broker.mesh = mesh
         return broker

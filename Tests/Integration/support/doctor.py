@@ -42,6 +42,11 @@ def codes(report: Report) -> list[str]:
     return sorted(finding["code"] for finding in report["findings"])
 
 
+def note_codes(report: Report) -> list[str]:
+    """Without the one that depends on the build."""
+    return sorted(note["code"] for note in report["notes"] if note["code"] != "quick_build")
+
+
 def describe(report: Report) -> str:
     return "".join(
         f"\n{each['code']} {each['nodes']}: {each['message']}" for each in report["findings"] + report["notes"]
