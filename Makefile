@@ -43,7 +43,7 @@ setup: ## install what `swift build` and `swift test` need
 .PHONY: build build-all
 build: PRODUCTS := --product sluice
 build: ## compile the optimised binary for production, .build/release/sluice
-build-all: ## the same, with the simulation and the rule benchmark
+build-all: ## compile the optimised binary, the simulation and the rule benchmark
 build build-all:
 	@scripts/setup.sh build
 	@sources=$$($(SOURCES_CHECKSUM)); $(RELEASE_BUILD) $(PRODUCTS); echo "$$sources" >$(BIN).sources
@@ -59,6 +59,7 @@ current-build:
 
 .PHONY: run
 run: current-build ## start a demo broker on port 1883: the quick build, or the optimised one if it is up to date
+	@scripts/setup.sh demo || echo "The demo runs without these packages, but the README's example needs them."
 	@echo 'In this clone, the command `sluice` is $(CURRENT_BIN).'
 	@exec $(CURRENT_BIN) start --config $(CONFIG)
 

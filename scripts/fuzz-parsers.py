@@ -123,7 +123,6 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=20, help="for all targets together, after they are built")
     parser.add_argument("--only", choices=TARGETS)
     parser.add_argument("--jobs", type=int, default=1, help="processes at a time")
-    parser.add_argument("--build-only", action="store_true", help="build the targets, and run none")
     options = parser.parse_args()
     OUT.mkdir(parents=True, exist_ok=True)
     names = [options.only] if options.only else list(TARGETS)
@@ -132,8 +131,6 @@ def main() -> int:
         module(name, swift_files(f"Sources/{name}"))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         binaries = dict(zip(names, pool.map(lambda name: TARGETS[name](), names)))
-    if options.build_only:
-        return 0
     return 0 if all([run(name, binary, options.seconds / len(names), options.jobs) for name, binary in binaries.items()]) else 1
 
 

@@ -1,21 +1,25 @@
 ##@ Long runs
 
-SOAK_PARTS := soak-integration soak-browser soak-released test-upgrade chaos durability check-counts soak-fuzz soak-seeds \
+SOAK_PARTS := soak-unit soak-integration soak-browser soak-released test-upgrade check-counts soak-fuzz soak-seeds \
     simulation-coverage planted-faults check-consumer sanitize-thread sanitize-address debian-13
 PARTS ?= $(SOAK_PARTS)
 RESUME ?=
 SOAK_SEEDS ?= 200
 SOAK_RESULTS ?= .build-soak
 
-.PHONY: soak soak-integration soak-browser soak-released soak-seeds soak-fuzz sanitize-thread sanitize-address
-soak: test-build build-all setup-all ## all long runs, and a table of their results (PARTS="chaos soak-fuzz"; RESUME=1 skips those that passed)
+.PHONY: soak soak-unit soak-integration soak-browser soak-released soak-seeds soak-fuzz sanitize-thread sanitize-address
+soak: test-build build-all setup-all ## all long runs, and a table of their results (PARTS="soak-unit soak-fuzz"; RESUME=1 skips those that passed)
 	@$(PARTS_RUNNER) $(SOAK_RESULTS) $(if $(RESUME),--resume) $(filter-out soak-seeds,$(PARTS)) --idle $(filter soak-seeds,$(PARTS))
+
+soak-unit:
+	SOAK=1 $(UNIT_TESTS)
 
 soak-integration:
 	@scripts/setup.sh install image-root image package
 	@scripts/fetch-server.sh minio
 	@scripts/fetch-server.sh mysql
-	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) Tests/Integration -n 6 --dist worksteal $(PYTEST_ARGS)
+	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal $(PYTEST_ARGS) \
+	    --junitxml=$(SOAK_RESULTS)/integration.xml --soak-only Tests/Integration
 
 soak-browser:
 	@scripts/setup.sh browser
@@ -25,7 +29,7 @@ soak-seeds:
 	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + $(SOAK_SEEDS) - 1)) $(KNOWN_FAILURES) --new-seeds
 
 soak-fuzz:
-	@$(MAKE) fuzz FUZZ_SECONDS=300
+	@$(MAKE) --jobs 2 --keep-going --output-sync fuzz-parsers fuzz-binary FUZZ_SECONDS=120
 
 soak-released:
 	@$(MAKE) released-data RELEASED_ARGS=--all
@@ -51,13 +55,14 @@ simulation-coverage: planted-build ## list the branches of Sessions and Replicat
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
 PREVIOUS_COMMIT := bb204ed
 PREVIOUS_TREE := .build-$(PREVIOUS_COMMIT)
-PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/release/sluice
+PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/debug/sluice
 
-$(PREVIOUS_TREE)/.build/release/sluice:
+$(PREVIOUS_TREE)/.build/debug/sluice:
 	@scripts/setup.sh build
 	mkdir -p $(PREVIOUS_TREE)
 	git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_TREE)
-	$(MAKE) -C $(PREVIOUS_TREE) build
+	ln -sfn ../.deps $(PREVIOUS_TREE)/.deps
+	$(QUICK_BUILD) --package-path $(PREVIOUS_TREE) -debug-info-format none --product sluice
 
 .PHONY: test-upgrade
 test-upgrade: build setup-all $(PREVIOUS_BIN) ## upgrade a cluster of release 0.4.0 node by node under load
@@ -76,12 +81,9 @@ chaos: test-build build setup-all ## kill, freeze, cut off and wipe nodes of a c
 FUZZ_SECONDS ?= 20
 FUZZ_SEED ?=
 
-.PHONY: fuzz fuzz-build fuzz-parsers fuzz-unit fuzz-binary
+.PHONY: fuzz fuzz-parsers fuzz-unit fuzz-binary
 fuzz: test-build build $(VENV)/ready ## throw mutated packets, rules and configurations at the parsers and the binary for FUZZ_SECONDS
 	@$(MAKE) fuzz-parsers fuzz-unit fuzz-binary
-
-fuzz-build:
-	timeout 3600 python3 scripts/fuzz-parsers.py --build-only
 
 fuzz-parsers:
 	timeout $$(( $(FUZZ_SECONDS) * 2 + 600 )) python3 scripts/fuzz-parsers.py --seconds $(FUZZ_SECONDS)

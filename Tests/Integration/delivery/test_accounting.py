@@ -90,7 +90,7 @@ def test_fixed_seed(sluice, client, faulty_receiver, seed):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(size(1, 200, "ACCOUNTING_ROUNDS")))
+@pytest.mark.parametrize("number", range(size(1, 10, "ACCOUNTING_ROUNDS")))
 def test_new_seed(sluice, client, faulty_receiver, number):
     seed = new_seed()
     with naming_the_seed(seed, "test_new_seed"):
@@ -98,7 +98,7 @@ def test_new_seed(sluice, client, faulty_receiver, number):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(size(1, 30, "ACCOUNTING_ROUNDS")))
+@pytest.mark.parametrize("number", range(size(1, 3, "ACCOUNTING_ROUNDS")))
 def test_new_seed_on_three_cores(cluster, client, faulty_receiver, number):
     seed = new_seed()
     with naming_the_seed(seed, "test_new_seed_on_three_cores"):

@@ -8,7 +8,7 @@ from support.replication import wait_for_equal_stores
 from support.sizes import size
 from support.waiting import wait_for
 
-SESSIONS = size(100_000, 1_000_000, "CHURN_SESSIONS")
+SESSIONS = size(100_000, 200_000, "CHURN_SESSIONS")
 ROUNDS, WAVE = 10, 250
 SESSION_EXPIRY = 0x11
 

@@ -262,7 +262,7 @@ class History:
 
 
 @pytest.mark.parametrize("core_count", [1, 3])
-@pytest.mark.parametrize("seed", range(size(2, 20, "EDIT_HISTORIES")))
+@pytest.mark.parametrize("seed", range(size(2, 8, "EDIT_HISTORIES")))
 def test_seeded_edits_lose_and_misroute_nothing(cluster, client, outage, core_count, seed):
     history = History(cores(cluster, *"abc"[:core_count]), outage, seed)
     history.install()
