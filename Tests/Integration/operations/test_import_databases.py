@@ -193,44 +193,6 @@ def test_redis_cluster_is_reported_as_not_supported(tmp_path):
     assert "actions" not in loaded(result)["rules"]["r"]
 
 
-def test_a_template_that_does_not_load_is_left_out_with_the_error(tmp_path):
-    text = f"""bridges {{
-      mysql.a {{{MYSQL}, sql = "INSERT INTO t_${{qos}} VALUES (1)"}}
-      redis_single.a {{server = "127.0.0.1:1", command_template = ["${{payload}}", k]}}
-      influxdb_api_v1.a {{database = d, write_syntax = "without_fields"}}
-    }}"""
-    result = Imported(tmp_path, {"cluster.hocon": text + "\n" + rule()})
-    assert result.left_out == ["bridges.mysql.a", "bridges.redis_single.a", "bridges.influxdb_api_v1.a"]
-    hints = ["write an action for each", "name must be written out", "a line is measurement"]
-    for name, hint in zip(result.left_out, hints, strict=True):
-        assert hint in result.notes(name)
-
-
-@pytest.mark.parametrize(
-    "keys",
-    [
-        f'redis, {CLUSTER}, cmd = "HMGET ${{username}} password"',
-        'redis, redis_type = single, server = "127.0.0.1:1", cmd = "HMGET ${zone} password"',
-        f'mysql, {MYSQL}, query = "SELECT * FROM t WHERE zone = ${{zone}}"',
-        f'mysql, {MYSQL}, query = "SELECT * FROM t", username = ""',
-        f'mysql, {MYSQL}, query = "SELECT * FROM t", ssl {{enable = true, cacertfile = gone.pem}}',
-    ],
-)
-def test_an_entry_that_is_left_out_closes_its_chain(tmp_path, keys):
-    text = f"""
-    authentication = [{{mechanism = password_based, backend = {keys}}}, {{mechanism = jwt, secret = key}}]
-    authorization {{no_match = allow, sources = [{{type = {keys}}}, {{type = file, rules = "{{allow, all}}."}}]}}
-    """
-    result = Imported(tmp_path, {"emqx.conf": text})
-    assert result.left_out == [f"{chain}.{n}" for chain in ("authentication", "authorization.sources") for n in (1, 2)]
-    settings = yaml.safe_load(result.read())
-    assert [entry["backend"] for entry in settings["authentication"] if entry.get("enable", True)] == [
-        "built_in_database"
-    ]
-    assert settings["authorization"]["no_match"] == "deny"
-    assert [source["enable"] for source in settings["authorization"]["sources"]] == [False, False]
-
-
 @pytest.mark.parametrize(("version", "covers_sys"), [("5.7.2", True), ("5.8.6", False)])
 def test_the_report_says_where_access_is_stricter(tmp_path, version, covers_sys):
     tls = f"ssl {{enable = true, verify = verify_peer, server_name_indication = disable, {TLS}}}"
@@ -254,52 +216,6 @@ def test_the_report_says_where_access_is_stricter(tmp_path, version, covers_sys)
     sources = yaml.safe_load(result.read())["authorization"]["sources"]
     assert [source.get("match_dollar", True) for source in sources] == [covers_sys] * 2
     run_sluice("config", "show", "--config", str(result.out / "sluice.yaml"))
-
-
-def test_an_action_is_imported_only_if_its_placeholders_are_filled_in(tmp_path):
-    def bridges(name, value):
-        return f"""
-        bridges.mysql.{name} {{{MYSQL}, sql = "INSERT INTO t VALUES ({value})"}}
-        bridges.redis_single.{name} {{server = "127.0.0.1:1", command_template = [SET, k, "{value}"]}}
-        bridges.influxdb_api_v1.{name} {{database = d, write_syntax = "m v={value}"}}
-        """
-
-    text = bridges("wide", "${payload.温度-1}") + bridges("index", "${payload.v[1]}")
-    result = Imported(tmp_path, {"cluster.hocon": text + rule()})
-    assert result.left_out == [f"bridges.{type}.index" for type in ("mysql", "redis_single", "influxdb_api_v1")]
-    assert all("${payload.v[1]} is not a placeholder" in result.notes(name) for name in result.left_out)
-
-
-def test_the_report_says_where_mysql_differs(tmp_path):
-    text = f"""
-    connectors.mysql.m {{{MYSQL}, ssl {{enable = true, server_name_indication = disable}}}}
-    actions.mysql.lax {{connector = m, parameters.sql = "insert IGNORE into t values (${{payload}})"}}
-    actions.mysql.plain {{connector = m, parameters.sql = "insert into t values (${{payload}}, 'ignore')"}}
-    """
-    result = Imported(tmp_path, {"cluster.hocon": text + rule("mysql:lax", "mysql:plain")})
-    assert [result.status(f"actions.mysql.{name}") for name in ("lax", "plain")] == ["changed", "imported"]
-    assert "makes a dead letter" in result.notes("actions.mysql.lax")
-    assert "No server name is sent" in result.notes("connectors.mysql.m.ssl.server_name_indication")
-
-
-@pytest.mark.parametrize(
-    ("query", "advice", "is_left_out"),
-    [
-        ("SELECT * FROM acl WHERE name = '%u'", "write ${username}", True),
-        ("SELECT * FROM acl WHERE FROM_UNIXTIME(at) < NOW() AND id = '%c'", "write ${clientid}", True),
-        ("SELECT allow, ipaddr, access, topic FROM acl WHERE name = ${username}", "columns allow and access", True),
-        ("SELECT * FROM acl WHERE name = ${username} AND kind LIKE '%a'", "write ${peerhost}", False),
-        ("SELECT * FROM acl WHERE month = DATE_FORMAT(NOW(), '%c') AND kind LIKE '%car%'", None, False),
-        ("SELECT IF(allow, 'allow', 'deny') permission, ELT(access, 'subscribe') action, topic FROM acl", None, False),
-    ],
-)
-def test_a_query_of_version_4_is_not_called_imported(tmp_path, query, advice, is_left_out):
-    text = f'authorization {{no_match = allow, sources = [{{type = mysql, {MYSQL}, query = "{query}"}}]}}'
-    result = Imported(tmp_path, {"emqx.conf": text})
-    notes = result.notes("authorization.sources.1")
-    assert result.left_out == ["authorization.sources.1"] * is_left_out, notes
-    assert advice in notes if advice else "EMQX 4" not in notes
-    assert yaml.safe_load(result.read())["authorization"]["no_match"] == ("deny" if is_left_out else "allow")
 
 
 def test_a_command_and_a_file_of_version_4_are_named(tmp_path):

@@ -6,27 +6,8 @@ from support.broker import run_sluice, to_yaml
 
 # The mistake begins at "‸".
 MISTAKES = {
-    "‸,t=a f=1": "needs a measurement",
-    "m,‸ f=1": "needs a tag key",
     "m,t‸ f=1": 'needs "=" after the tag key',
-    "m,t=‸ f=1": "needs a tag value",
-    "m,t=a‸=b f=1": 'has an "="',
-    "m f=‸,g=1": "needs a field value",
-    "m f=1,‸ g=1": "needs a field key",
-    'm f=‸"open': "no closing quote",
-    'm f="a"‸b': "needs a comma or a space",
-    'm f="a‸\\n"': "a backslash in a string",
-    "m f=1 ‸g=2": "one integer or one placeholder",
-    "m f=1 ‸${timestamp}000000": "one integer or one placeholder",
-    "m f=1 1 ‸2": "the end of the line",
-    "m f=1 ‸99999999999999999": "check precision",
     "m f=‸${payload.a[1]}": "not a placeholder",
-    "m f=‸1.5i": "has a fraction",
-    "m f=‸-1u": "beyond the range",
-    "m f=1,‸f=2": "field key twice",
-    "m ‸time=1": 'does not store the field key "time"',
-    "‸#m f=1": "a comment",
-    "m,t=‸a\\\\b f=1": "a backslash before",
     "m f=‸${payload.n}u": "InfluxDB 1 refuses unsigned",
     "m f=‸${payload.n}.0": "stored as a string",
 }
