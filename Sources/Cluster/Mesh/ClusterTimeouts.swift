@@ -28,8 +28,9 @@ package struct ClusterTimeouts: Sendable, Equatable {
     package var longestElection: Int64 { scaled(3000) }
     /// A Raft stream that carries nothing for so long is idle or broken. A candidate asks for votes more often.
     package var streamPause: Int64 { scaled(2000) }
-    /// A change of the rules, settings or users may take so long, which includes an election.
-    package var change: Int64 { scaled(5000) }
+    /// A change of the rules, settings or users may take so long. That includes an election, and ends before `sluice ctl`
+    /// stops waiting for the answer.
+    package var change: Int64 { max(5000, 2 * metaElection + 1500) }
 
     // MARK: Sessions and queues
 
