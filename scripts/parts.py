@@ -24,6 +24,7 @@ LOWEST_PRIORITY = 19
 OUTCOMES = ("passed", "failed", "skipped")
 # The last line of pytest, or a line such as `unit: 3 passed, 0 failed`.
 CLOSING_LINE = re.compile(r"^(?:=+ |[\w-]+: )?((?:\d+ [a-z]+(?:, )?)+)(?: in [\d.]+s.*)?$", re.MULTILINE)
+SKIPPED_PART = re.compile(r"^[\w-]+: skipped, ", re.MULTILINE)
 
 
 @dataclass
@@ -39,20 +40,23 @@ class Result:
 
 
 def count_tests(log: str, has_succeeded: bool) -> dict[str, int]:
-    """A part without a closing line counts as one test, and a failed part has at least one failure."""
+    """A part without a closing line counts as one test. One that fails, or passes none of its tests, has a failure."""
     counts: Counter[str] = Counter()
     for number, word in re.findall(r"(\d+) (passed|failed|skipped|error)", " ".join(CLOSING_LINE.findall(log))):
         counts["failed" if word == "error" else word] += int(number)
-    if not has_succeeded or (counts and counts.total() == 0):
+    if not has_succeeded or (counts and not counts["passed"]):
         counts["failed"] = max(counts["failed"], 1)
     elif not counts:
-        counts["passed"] = 1
+        counts["skipped" if SKIPPED_PART.search(log) else "passed"] = 1
     return {outcome: counts[outcome] for outcome in OUTCOMES}
 
 
 def stored_result(folder: Path, target: str) -> Result | None:
-    path = folder / f"{target}.json"
-    return Result(**json.loads(path.read_text())) if path.exists() else None
+    """None for a result that is missing, cut short or of another form, so that its part runs again."""
+    try:
+        return Result(**json.loads((folder / f"{target}.json").read_text()))
+    except (FileNotFoundError, ValueError, TypeError):
+        return None
 
 
 def current_commit() -> str:

@@ -3,7 +3,7 @@ import Glibc
 import Storage
 import Testing
 
-/// Figures, by hand: `STORAGE_FIGURES=1 swift test -c release --filter StorageTests.FigureTests`.
+/// Figures, by hand: `STORAGE_FIGURES=1 swift test -c release -Xswiftc -enable-testing --filter StorageTests.FigureTests`.
 @Suite(.serialized, .enabled(if: getenv("STORAGE_FIGURES") != nil)) struct FigureTests {
     private static func cpuSeconds() -> Double {
         var now = timespec()

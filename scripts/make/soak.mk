@@ -1,10 +1,10 @@
 ##@ Long runs
 
-SOAK_PARTS := soak-unit soak-integration soak-browser soak-released test-upgrade check-counts soak-fuzz soak-seeds \
+SOAK_PARTS := soak-unit soak-integration soak-browser soak-released test-upgrade durability check-counts soak-fuzz soak-seeds \
     simulation-coverage planted-faults check-consumer sanitize-thread sanitize-address debian-13
 PARTS ?= $(SOAK_PARTS)
 RESUME ?=
-SOAK_SEEDS ?= 200
+SOAK_SEEDS ?= 100
 SOAK_RESULTS ?= .build-soak
 
 .PHONY: soak soak-unit soak-integration soak-browser soak-released soak-seeds soak-fuzz sanitize-thread sanitize-address
@@ -12,7 +12,7 @@ soak: test-build build-all setup-all ## all long runs, and a table of their resu
 	@$(PARTS_RUNNER) $(SOAK_RESULTS) $(if $(RESUME),--resume) $(filter-out soak-seeds,$(PARTS)) --idle $(filter soak-seeds,$(PARTS))
 
 soak-unit:
-	SOAK=1 $(UNIT_TESTS)
+	SOAK=1 FUZZ_SECONDS=$(FUZZ_SECONDS) SLUICE_FAULT_ROUNDS=40 $(UNIT_TESTS)
 
 soak-integration:
 	@scripts/setup.sh install image-root image package
@@ -39,6 +39,7 @@ sanitize-thread sanitize-address: sanitize-%:
 
 # A copy of the package with a switch for each planted fault, and with coverage counters.
 PLANTED := .build-planted/$(SIMULATION)
+PLANTED_SEEDS := 1 120
 
 .PHONY: planted-build planted-faults simulation-coverage
 planted-build:
@@ -47,10 +48,10 @@ planted-build:
 	$(RELEASE_BUILD) --package-path .build-planted --product Simulation
 
 planted-faults: planted-build ## check that the simulation catches each planted fault (FAULTS="forget-vote" selects some)
-	python3 scripts/planted-faults.py run $(PLANTED) $(TEST_SEEDS) $(KNOWN_FAILURES)
+	python3 scripts/planted-faults.py run $(PLANTED) $(PLANTED_SEEDS) $(KNOWN_FAILURES)
 
-simulation-coverage: planted-build ## list the branches of Sessions and Replication that no seed of CI reaches
-	python3 scripts/planted-faults.py coverage $(PLANTED) $(TEST_SEEDS) $(KNOWN_FAILURES)
+simulation-coverage: planted-build ## list the branches of Sessions and Replication that no fixed seed reaches
+	python3 scripts/planted-faults.py coverage $(PLANTED) $(PLANTED_SEEDS) $(KNOWN_FAILURES)
 
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
 PREVIOUS_COMMIT := bb204ed

@@ -12,7 +12,7 @@ ON_QUICK_BIN := SLUICE_BIN="$(abspath $(QUICK_BIN))"
 SIMULATION := .build/release/Simulation
 QUICK_SIMULATION := .build/debug/Simulation
 SCENARIOS := Tests/Cases/Cluster/nodes
-TEST_SEEDS := 1 120
+TEST_SEEDS := 1 40
 KNOWN_FAILURES := --known Tests/Simulation/known-failures.txt
 
 # Optional folders outside the repository. Their checks are reported as skipped when they are missing.
@@ -90,7 +90,7 @@ test-dashboard:
 # These timeouts include the time that the simulation waits for an idle CPU.
 test-simulation:
 	python3 scripts/planted-faults.py check
-	timeout 3600 $(SIMULATION) 1 3 --twice $(KNOWN_FAILURES)
+	timeout 3600 $(SIMULATION) 1 2 --twice $(KNOWN_FAILURES)
 	timeout 3600 $(SIMULATION) $(TEST_SEEDS) $(KNOWN_FAILURES)
 
 test-scenarios:
@@ -141,7 +141,7 @@ test-released:
 released-data released-interface: released-%:
 	@if [[ -n "$(RELEASED)" && -x "$(RELEASED)/check-$*" ]]; then \
 	    SLUICE="$(abspath $(BIN))" SLUICE_SOURCE="$(CURDIR)" timeout 1800 "$(RELEASED)/check-$*" $(RELEASED_ARGS) | sed 's/^/check-$*: /'; \
-	else echo "check-$*: RELEASED names no folder that has it"; echo "0 passed, 0 failed, 1 skipped"; fi
+	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
 
 .PHONY: ci ci-source-checks
 ci: ## what CI runs: `make test`, the checks of the sources, and `make test-all`

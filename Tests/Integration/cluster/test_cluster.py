@@ -98,6 +98,7 @@ def test_messages_cross_from_node_to_node_in_order(cluster, qos):
         assert got == [str(number).encode() for number in range(200)]
 
 
+@pytest.mark.failure_detection
 def test_without_a_majority_changes_are_refused_and_recover_brings_the_survivor_back(cluster):
     nodes = three(cluster)
     nodes[0].write_rules("a.yaml", RULE.format(id="first", topic="t/#"))

@@ -73,6 +73,7 @@ def test_a_burst_of_broadcasts_is_paced_and_other_messages_pass_it(cluster, clie
     wait_for(is_passed, 120, "a message to pass the burst")
 
 
+@pytest.mark.failure_detection
 def test_a_frozen_replicant_delays_only_subscriptions(cluster, client, topic):
     nodes, replicant = cores(cluster, "n1", "n2", "n3"), cluster("r4", role="replicant")
     join(replicant, nodes[0])

@@ -17,7 +17,7 @@ from support.sizes import size
 from support.waiting import holds_for, wait_for
 
 HOPS = size(15, 50, "SESSION_HOPS")
-RACES = int(os.environ.get("SESSION_RACES", "20"))
+RACES = size(20, 200, "SESSION_RACES")
 KEPT = {0x11: 3600}
 PERSISTENT = {"version": 5, "clean": False, "properties": KEPT}
 

@@ -2,6 +2,8 @@
 
 import socket
 
+import pytest
+
 from support.broker import free_port, merge
 from support.cluster import alarms, cores, is_listening, join, name, state, status, wait_for_nodes
 from support.dns import NameServer
@@ -59,6 +61,7 @@ def test_an_empty_node_serves_only_once_all_seeds_have_founded_the_cluster(clust
     assert connack(early) == 0
 
 
+@pytest.mark.failure_detection
 def test_two_wiped_cores_found_no_second_cluster(cluster, client, topic):
     nodes = with_seeds(cluster, "n1", "n2", "n3")
     for node in nodes:

@@ -1,5 +1,7 @@
 """A read that fails deletes nothing."""
 
+import pytest
+
 from support.cluster import alarms, cores, session_log
 from support.disk import unreadable_sessions
 from support.replication import PERSISTENT, log_leader, wait_for_equal_stores
@@ -41,6 +43,7 @@ def test_a_leader_that_cannot_read_resigns_and_copies_a_store(cluster, client, t
     wait_for_equal_stores(nodes)
 
 
+@pytest.mark.failure_detection
 def test_a_core_does_not_leave_while_a_voter_cannot_copy_its_store(cluster, client, topic):
     nodes = cores(cluster, "n1", "n2")
     leader = log_leader(nodes)

@@ -17,8 +17,8 @@ last: ; @echo last >> ran
 counted: ; @echo '=== 7 passed, 2 skipped, 1 warning in 61.20s (0:01:01) ==='; echo 'unit: 3 passed, 0 failed'
 crashed: ; @echo '3 passed, 0 failed'; false
 ignored: ; @echo '3 passed, 2 errors in 0.1s'
-empty: ; @echo '0 passed, 0 failed'
-absent: ; @echo '0 passed, 0 failed, 1 skipped'
+empty: ; @echo '=== 2 skipped in 0.1s ==='
+absent: ; @echo 'absent: skipped, no folder is set'
 hanging: ; @test -e repaired || timeout 60 sh -c 'echo $$$$ > new; mv new pid; exec sleep 60'
 """
 
@@ -48,7 +48,7 @@ def test_a_failed_part_stops_no_other_and_only_it_is_resumed(run, tmp_path):
         ("good --idle bad", "1 passed, 1 failed, 0 skipped"),
         ("crashed", "3 passed, 1 failed, 0 skipped"),
         ("ignored", "3 passed, 2 failed, 0 skipped"),
-        ("empty", "0 passed, 1 failed, 0 skipped"),
+        ("empty", "0 passed, 1 failed, 2 skipped"),
         ("misspelt", "0 passed, 1 failed, 0 skipped"),
     ],
 )

@@ -248,6 +248,7 @@ def test_the_size_limit_counts_for_the_cluster(cluster, client, outage):
     assert found["drop_oldest"][-40:] == list(range(80, 120))
 
 
+@pytest.mark.failure_detection
 def test_without_quorum_each_policy_keeps_its_promise(cluster, client, faulty_receiver):
     receiver = faulty_receiver()
     rules = [rule(name, receiver.url, f"buffer: {{replicate: {name}}}") for name in ["auto", "always", "never"]]

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from support.archive import query, trace
 from support.broker import free_port, to_yaml
 from support.cluster import alarms, cores
@@ -136,6 +138,7 @@ def test_a_row_stays_queued_while_the_disk_refuses_its_dead_letter(sluice, clien
         assert len(receiver.seen) == 3 and "dead_letters_dropped" not in alarms(broker)
 
 
+@pytest.mark.failure_detection
 def test_republished_dead_letters_reach_a_session_or_are_stored_without_a_quorum(cluster, client, faulty_receiver):
     hook = {"url": faulty_receiver(lambda *_: 400).url, "headers": {"Title": "${v}"}}
     hook["dead_letter"] = {"republish": {"topic": "failed", "payload": "${n}", "qos": 1}}

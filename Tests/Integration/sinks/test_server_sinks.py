@@ -42,6 +42,7 @@ def wait_for_progress(publishers, more=200):
 @pytest.mark.parametrize(
     "target", [*TARGETS, SluiceTarget, pytest.param(RealMySQLTarget, marks=pytest.mark.soak)], indirect=True
 )
+@pytest.mark.failure_detection
 def test_no_row_is_lost_when_the_server_and_then_the_sending_core_are_killed(cluster, target):
     nodes = cores(cluster, "n1", "n2", "n3", env=target.environment)
     nodes[0].write_rules("out.yaml", target.rules(buffer={"replicate": "always"})["out.yaml"])

@@ -387,6 +387,7 @@ def test_a_request_and_its_hops_outlast_a_kill_and_an_edit(sluice, client, url):
     assert client(broker, "d1", **PERSISTENT).message().properties[CORRELATION_DATA] == b"\0r"
 
 
+@pytest.mark.failure_detection
 def test_a_row_stays_until_its_reply_is_committed(cluster, client, url, service_of_module):
     mixed = rule("mixed", url, {"qos": "${qos}"}, headers={"x-a": "${a}"})
     mixed["mixed"]["sql"] = mixed["mixed"]["sql"].replace("SELECT", "SELECT payload.b mod 2 AS qos,")

@@ -3,6 +3,8 @@
 import collections
 import json
 
+import pytest
+
 from support.cluster import KEEPING, alarms, cores, join, name, wait_for_nodes
 from support.killing import Publisher
 from support.replication import PERSISTENT, Site, log_leader, wait_for_equal_stores
@@ -139,6 +141,7 @@ def test_edits_drain_the_inputs_of_all_nodes_and_a_failover_restores_no_forgotte
     assert wait_for_rows(receiver, 5)[4:] == [{"clientid": "retired", "total": 8}]
 
 
+@pytest.mark.failure_detection
 def test_without_a_quorum_inputs_are_refused_and_nobody_is_silent(cluster, client, faulty_receiver):
     receiver = faulty_receiver()
     files = rule_file(

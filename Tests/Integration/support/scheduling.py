@@ -16,6 +16,8 @@ import pytest
 
 SLOTS_PER_CPU = 6
 CLUSTER_WEIGHT = 2
+# A test's own cluster, and the one that a file's tests share.
+CLUSTER_FIXTURES = {"cluster", "nodes", "trio"}
 # Such a test keeps a CPU busy. `make test-costs UPDATE=1` lists them.
 HEAVY_WEIGHT = 5
 HEAVY_TESTS = set((Path(__file__).parent.parent / "heavy.txt").read_text().splitlines())
@@ -54,7 +56,7 @@ SLOTS = Slots(
 def weight(item: pytest.Item) -> int:
     if item.nodeid.partition("[")[0] in HEAVY_TESTS or item.get_closest_marker("soak"):
         return HEAVY_WEIGHT
-    return CLUSTER_WEIGHT if "cluster" in item.fixturenames else 1
+    return CLUSTER_WEIGHT if CLUSTER_FIXTURES & set(item.fixturenames) else 1
 
 
 def file_order(weights: dict[Path, list[int]]) -> list[Path]:
