@@ -256,9 +256,9 @@ class Client:
     def recv_n(self, n, ack=True, timeout=None):
         return [self.recv(ack, timeout) for _ in range(n)]
 
-    def drain(self, quiet=None):
-        """All PUBLISH packets until nothing comes for `quiet` seconds."""
-        out = []
+    def drain(self, at_least, quiet=None):
+        """Waits for `at_least` PUBLISH packets, and takes more until nothing comes for `quiet` seconds."""
+        out = self.recv_n(at_least)
         while True:
             try:
                 out.append(self.recv(timeout=self.mq.quiet if quiet is None else quiet))
@@ -396,7 +396,7 @@ class Client:
             self.t.s.shutdown(socket.SHUT_WR)
         except OSError:
             pass
-        end = time.monotonic() + 1.0
+        end = time.monotonic() + self.mq.timeout
         while time.monotonic() < end:
             try:
                 d = self.t.recv(end - time.monotonic())
@@ -407,7 +407,7 @@ class Client:
         self.t.close()
 
     def drop(self):
-        """Lose the connection without DISCONNECT."""
+        """Lose the connection without DISCONNECT. Use `gone` if the server must notice before the next step."""
         self.t.reset()
 
 
@@ -451,6 +451,15 @@ class Mq:
         c = self.open(ver, cid)
         c.connect(**kw)
         return c
+
+    def drain(self, clients, at_least):
+        """The PUBLISH packets of each client, once they have got `at_least` together."""
+        out = [[] for _ in clients]
+        end = time.monotonic() + self.timeout
+        while sum(map(len, out)) < at_least and time.monotonic() < end:
+            for got, client in zip(out, clients, strict=True):
+                got += client.drain(0)
+        return out
 
     def expect_refused(self, data, ver=None, connack=None, reasons=None):
         """Send `data` as the first bytes of a connection: the server must close

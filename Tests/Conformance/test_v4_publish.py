@@ -61,7 +61,7 @@ def test_MQTT_3_3_1_6_last_retained_message_on_each_matching_topic_is_sent(mq):
             p.publish(mq.topic("r/" + k), v + k.encode(), 1, retain=True)
     s = mq.client()
     s.subscribe(mq.topic("r/#"), 1)
-    got = {m.topic[-1]: m.payload for m in s.drain()}
+    got = {m.topic[-1]: m.payload for m in s.drain(3)}
     assert got == {"a": b"newa", "b": b"newb", "c": b"newc"}
 
 
@@ -73,7 +73,7 @@ def test_MQTT_3_3_1_7_retained_qos_0_replaces_an_older_one(mq):
     p.ping()
     s = mq.client()
     s.subscribe(t, 1)
-    assert [m.payload for m in s.drain()] == [b"new"]
+    assert [m.payload for m in s.drain(1)] == [b"new"]
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
@@ -105,7 +105,7 @@ def test_MQTT_3_3_1_12_plain_publish_leaves_the_retained_message(mq):
     p.publish(t, b"", 1)
     s = mq.client()
     s.subscribe(t, 1)
-    assert [m.payload for m in s.drain()] == [b"r"]
+    assert [m.payload for m in s.drain(1)] == [b"r"]
 
 
 def test_MQTT_3_3_1_12_plain_publish_is_not_stored(mq):
@@ -177,7 +177,7 @@ def test_MQTT_4_3_2_2_packet_id_is_free_again_after_puback(mq):
     p = mq.client()
     for i in range(3):
         p.publish(t, b"%d" % i, 1, pid=5, dup=i > 0)
-    assert [m.payload for m in s.drain()] == [b"0", b"1", b"2"]
+    assert [m.payload for m in s.drain(3)] == [b"0", b"1", b"2"]
 
 
 def test_MQTT_4_3_3_2_duplicate_publish_before_pubrel_is_delivered_once(mq):
@@ -191,7 +191,7 @@ def test_MQTT_4_3_3_2_duplicate_publish_before_pubrel_is_delivered_once(mq):
     p.expect(C.PUBREC, pid=7)
     p.send(C.ack(4, C.PUBREL, 7))
     p.expect(C.PUBCOMP, pid=7)
-    assert [m.payload for m in s.drain()] == [b"once"]
+    assert [m.payload for m in s.drain(1)] == [b"once"]
 
 
 def test_MQTT_4_3_3_2_packet_id_is_free_again_after_pubcomp(mq):
@@ -201,7 +201,7 @@ def test_MQTT_4_3_3_2_packet_id_is_free_again_after_pubcomp(mq):
     p = mq.client()
     p.publish(t, b"one", 2, pid=7)
     p.publish(t, b"two", 2, pid=7)
-    assert [m.payload for m in s.drain()] == [b"one", b"two"]
+    assert [m.payload for m in s.drain(2)] == [b"one", b"two"]
 
 
 def test_MQTT_4_3_3_2_qos_2_exchange_continues_over_a_reconnect(mq):
@@ -218,7 +218,7 @@ def test_MQTT_4_3_3_2_qos_2_exchange_continues_over_a_reconnect(mq):
     b.expect(C.PUBREC, pid=11)
     b.send(C.ack(4, C.PUBREL, 11))
     b.expect(C.PUBCOMP, pid=11)
-    assert [m.payload for m in s.drain()] == [b"once"]
+    assert [m.payload for m in s.drain(1)] == [b"once"]
 
 
 def test_MQTT_4_3_3_2_pubrel_after_a_reconnect_completes(mq):
@@ -233,7 +233,7 @@ def test_MQTT_4_3_3_2_pubrel_after_a_reconnect_completes(mq):
     b.connect(clean=False)
     b.send(C.ack(4, C.PUBREL, 12))
     b.expect(C.PUBCOMP, pid=12)
-    assert [m.payload for m in s.drain()] == [b"once"]
+    assert [m.payload for m in s.drain(1)] == [b"once"]
 
 
 @pytest.mark.parametrize("first", [0x60, 0x61, 0x63, 0x66, 0x6A, 0x6F])

@@ -38,7 +38,7 @@ def test_MQTT_3_1_2_7_will_belongs_to_its_connection(mq):
     b = mq.open(cid=a.cid)
     b.connect(clean=False, p={"session_expiry": 60}, will=Will(t, b"second", 1))
     b.drop()
-    assert [m.payload for m in s.drain(quiet=0.8)] == [b"second"]
+    assert [m.payload for m in s.drain(1, quiet=0.8)] == [b"second"]
 
 
 def test_MQTT_3_1_4_4_takeover_with_clean_start_drops_the_old_session(mq):
@@ -79,7 +79,7 @@ def test_MQTT_2_2_1_packet_ids_of_two_clients_are_separate(mq):
     a.expect(C.PUBCOMP, pid=5)
     b.send(C.ack(5, C.PUBREL, 5))
     b.expect(C.PUBCOMP, pid=5)
-    assert sorted(m.payload for m in s.drain()) == [b"a", b"b"]
+    assert sorted(m.payload for m in s.drain(2)) == [b"a", b"b"]
 
 
 def test_MQTT_3_8_4_5_two_hundred_filters_in_one_packet(mq):
@@ -213,7 +213,7 @@ def test_MQTT_3_8_3_3_no_local_with_mixed_publishers(mq):
     a.subscribe([(t, O(2, nl=True))])
     for i in range(8):
         (b if i in (1, 5) else a).publish(t, b"%d" % i, i % 3)
-    assert sorted(m.payload for m in a.drain()) == [b"1", b"5"]
+    assert sorted(m.payload for m in a.drain(2)) == [b"1", b"5"]
 
 
 @pytest.mark.should

@@ -80,7 +80,7 @@ def test_MQTT_3_3_1_8_plain_publish_leaves_the_retained_message(mq):
     p.ping()
     s = mq.client()
     s.subscribe(t, 1)
-    assert [m.payload for m in s.drain()] == [b"r"]
+    assert [m.payload for m in s.drain(1)] == [b"r"]
 
 
 @pytest.mark.parametrize("tail", ["+", "#", "a+", "a/#", "+/x"])
@@ -250,7 +250,7 @@ def test_MQTT_3_3_2_7_aliases_end_with_the_connection(mq):
     assert b.connect(clean=False).session_present == 1
     b.send(C.publish(5, "", b"2", p={"topic_alias": 1}))
     b.closed({0x82, 0x90, 0x94})
-    assert [m.payload for m in s.drain()] == [b"1"]
+    assert [m.payload for m in s.drain(1)] == [b"1"]
 
 
 @ALIAS
@@ -439,7 +439,7 @@ def test_MQTT_4_3_2_5_packet_id_is_free_again_after_puback(mq):
     p = mq.client()
     for i in range(3):
         p.publish(t, b"%d" % i, 1, pid=5, dup=i > 0)
-    assert [m.payload for m in s.drain()] == [b"0", b"1", b"2"]
+    assert [m.payload for m in s.drain(3)] == [b"0", b"1", b"2"]
 
 
 def test_MQTT_4_3_3_10_duplicate_qos_2_publish_is_delivered_once(mq):
@@ -453,7 +453,7 @@ def test_MQTT_4_3_3_10_duplicate_qos_2_publish_is_delivered_once(mq):
     p.expect(C.PUBREC, pid=7)
     p.send(C.ack(5, C.PUBREL, 7))
     p.expect(C.PUBCOMP, pid=7)
-    assert [m.payload for m in s.drain()] == [b"once"]
+    assert [m.payload for m in s.drain(1)] == [b"once"]
 
 
 def test_MQTT_4_3_3_11_pubrel_for_an_unknown_packet_id(mq):

@@ -47,8 +47,8 @@ def test_MQTT_3_8_3_3_no_local(mq):
     b.subscribe([(t, O(1, nl=False))])
     a.publish(t, b"from a", 1)
     b.publish(t, b"from b", 1)
-    assert [m.payload for m in a.drain()] == [b"from b"]
-    assert sorted(m.payload for m in b.drain()) == [b"from a", b"from b"]
+    assert [m.payload for m in a.drain(1)] == [b"from b"]
+    assert sorted(m.payload for m in b.drain(2)) == [b"from a", b"from b"]
 
 
 def test_MQTT_3_8_3_3_no_local_holds_over_a_reconnect(mq):
@@ -176,7 +176,7 @@ def test_MQTT_3_3_4_2_overlapping_subscriptions_respect_the_maximum_qos(mq):
     s = mq.client()
     s.subscribe([(mq.topic("#"), 2), (mq.topic("a/+"), 1), (mq.topic("a/b"), 0)])
     mq.client().publish(mq.topic("a/b"), b"x", 2)
-    qoss = sorted(m.qos for m in s.drain())
+    qoss = sorted(m.qos for m in s.drain(1))
     assert qoss in ([2], [0, 1, 2]), qoss
 
 
@@ -236,7 +236,7 @@ def test_MQTT_3_3_4_4_identifiers_of_all_matching_subscriptions(mq):
     s.subscribe(mq.topic("a/b"), 1)
     s.subscribe(mq.topic("other"), 1, p={"subscription_id": 30})
     mq.client().publish(mq.topic("a/b"), b"x", 1)
-    ms = s.drain()
+    ms = s.drain(1)
     ids = sorted(i for m in ms for i in m.props.get("subscription_id", []))
     assert ids == [10, 20]
     assert len(ms) in (1, 3)
@@ -333,7 +333,7 @@ def test_MQTT_4_8_2_messages_are_spread_over_the_members(mq):
     ps = [mq.client() for _ in range(4)]
     for i in range(200):
         ps[i % 4].publish(t, b"%d" % i, 0)
-    counts = [len(s.drain()) for s in ms]
+    counts = [len(received) for received in mq.drain(ms, 200)]
     assert sum(counts) == 200
     assert min(counts) >= 10, counts
 
@@ -356,7 +356,7 @@ def test_MQTT_4_8_2_member_with_a_plain_subscription_gets_both(mq):
     a.subscribe(share(mq, t), 1)
     a.subscribe(t, 1)
     mq.client().publish(t, b"x", 1)
-    assert len(a.drain()) == 2
+    assert len(a.drain(2)) == 2
 
 
 @SHARED
@@ -393,7 +393,7 @@ def test_MQTT_4_8_2_a_closed_member_gets_no_more(mq):
     p = mq.client()
     for i in range(10):
         p.publish(t, b"%d" % i, 1)
-    assert len(b.drain()) == 10
+    assert len(b.drain(10)) == 10
 
 
 @SHARED
@@ -437,7 +437,7 @@ def test_MQTT_4_8_2_wildcard_filter_in_a_shared_subscription(mq):
     p.publish(mq.topic("w/1/x"), b"1", 1)
     p.publish(mq.topic("w/1/y"), b"no", 1)
     p.publish(mq.topic("w/2/x/z"), b"2", 1)
-    assert [m.payload for m in a.drain()] == [b"1", b"2"]
+    assert [m.payload for m in a.drain(2)] == [b"1", b"2"]
 
 
 @SHARED
@@ -516,5 +516,5 @@ def test_MQTT_4_8_2_two_publishers_and_many_messages_lose_nothing(mq):
         p = mq.client()
         for i in range(100):
             p.publish(t, b"%d-%d" % (k, i), 1)
-    got = Counter(m.payload for s in ms for m in s.drain())
+    got = Counter(m.payload for received in mq.drain(ms, 200) for m in received)
     assert len(got) == 200 and set(got.values()) == {1}
