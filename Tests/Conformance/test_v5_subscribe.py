@@ -201,9 +201,9 @@ def test_MQTT_4_7_2_1_leading_wildcard_does_not_match_dollar_topics(mq, f):
     s.subscribe(f.replace("%s", mq.uid), 0)
     mq.client().send_lossy(C.publish(5, f"$ct/{mq.uid}/x", b"dollar", 1, pid=1))
     mq.client().publish(f"ct/{mq.uid}/x", b"plain", 1)
-    end = time.monotonic() + 1.0
+    start = time.monotonic()
     seen = []
-    while time.monotonic() < end:
+    while time.monotonic() - start < (1.0 if seen else mq.timeout):
         m = s.read(0.2)
         if m is not None and m.type == C.PUBLISH:
             assert not m.topic.startswith("$"), f"{f} matched {m.topic}"
