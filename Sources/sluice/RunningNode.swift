@@ -240,7 +240,7 @@ struct RunningNode {
 
     static func reload(_ plane: ControlPlane, _ logger: Logger, because reason: String) {
         let report = plane.reloadRules(because: reason)
-        Problems.print(report.isActive ? report.failedTests : report.problems + report.failedTests)
+        Problems.print(report.problems + report.failedTests)
         guard report.isActive else {
             if let failure = report.sinkFailure { Problems.print(line: failure) }
             if let refusal = report.refusal { Problems.print(line: "\(refusal)") }

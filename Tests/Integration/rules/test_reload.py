@@ -140,6 +140,14 @@ def test_a_wrong_file_leaves_the_running_rules_in_force_and_says_so(sluice, clie
     answers(probe, wanted="out/mended")
 
 
+def test_a_file_that_goes_live_with_a_warning_says_so(sluice):
+    broker = sluice()
+    broker.write_rules("door.yaml", webhook_rule("door", "t", f"http://127.0.0.1:{free_port()}", select="clientId"))
+    broker.wait_for_output("Rules are active.")
+    assert "warning SQL201" in broker.output
+    assert "door" in rule_ids(broker)
+
+
 def test_a_failing_inline_test_keeps_a_file_from_going_live(sluice, client):
     broker = sluice(rules={"r.yaml": republish_rule("r", "in/#", "out/new")})
     probe = client(broker)
