@@ -27,8 +27,8 @@ final class DataDirectory: Sendable {
         lock = open(path + "/sluice.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard lock >= 0 else {
             throw Failure(
-                "cannot write to the data directory \(path): \(String(cString: strerror(errno))); change node.data_dir"
-            )
+                "cannot write to the data directory \(path): \(String(cString: strerror(errno))); "
+                    + "run Sluice as the directory's owner, or make the directory and its files writable")
         }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
             close(lock)
