@@ -26,8 +26,11 @@ MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000:g
 EMBEDDED_PATHS := Dashboard docs/guide docs/reference README.md README.zh-CN.md
 # SwiftPM runs a plugin again when the environment changes, but not when a file outside Sources is added or removed.
 EMBEDDED := EMBEDDED_FILES=$(firstword $(shell find $(EMBEDDED_PATHS) -type f | LC_ALL=C sort | cksum))
+# SwiftPM also plans the whole build again then, so it does not get the variables that differ between calls of make.
+UNSET := $(addprefix -u ,MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS MAKE_TERMOUT MAKE_TERMERR SHLVL OLDPWD _ \
+    CONFIG FILTER PYTEST_ARGS UPDATE_CASES RULE_VECTORS JSON_SCHEMA_SUITE RELEASED PARTS RESUME SEEDS TRACE)
 # A flag here would make plain `swift build` compile everything again. Flags belong in Package.swift.
-QUICK_BUILD := env $(MALLOC) $(EMBEDDED) $(SWIFT) build
+QUICK_BUILD := env $(UNSET) $(MALLOC) $(EMBEDDED) $(SWIFT) build
 RELEASE_BUILD := scripts/ordered-build.sh $(QUICK_BUILD) -c release -debug-info-format $(DEBUG_INFO)
 
 # SwiftPM cannot say whether a build is up to date without doing it, so `make build` notes what it has compiled.

@@ -89,7 +89,7 @@ def main() -> int:
     except re.error as error:
         parser.error(f"--filter is not a regular expression: {error}")
     if not suites:
-        parser.error(f"no test matches {options.filter!r}; try a module such as TopicsTests")
+        parser.exit(2, f"No test matches {options.filter!r}. Try a module such as TopicsTests.\n")
 
     results = []
     with ThreadPoolExecutor(options.jobs) as pool:
