@@ -1,15 +1,19 @@
 ##@ Long runs
 
-SOAK_PARTS := soak-unit soak-integration soak-browser soak-released test-upgrade durability check-counts soak-fuzz soak-seeds \
-    simulation-coverage planted-faults check-consumer sanitize-thread sanitize-address debian-13
-PARTS ?= $(SOAK_PARTS)
+SOAK_PARTS := soak-integration soak-browser soak-released durability check-counts soak-unit soak-fuzz test-upgrade \
+    sanitize-thread sanitize-address debian-13
+# These have no deadlines, so they use the CPU time that the others leave idle.
+IDLE_PARTS := planted-faults simulation-coverage soak-seeds check-consumer
+PARTS ?= $(SOAK_PARTS) $(IDLE_PARTS)
 RESUME ?=
 SOAK_SEEDS ?= 100
 SOAK_RESULTS ?= .build-soak
+# For a binary that is built once: whole modules without optimisation compile fastest, but not incrementally.
+ONE_TIME_BUILD := $(QUICK_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo --product sluice
 
 .PHONY: soak soak-unit soak-integration soak-browser soak-released soak-seeds soak-fuzz sanitize-thread sanitize-address
 soak: test-build build-all setup-all ## all long runs, and a table of their results (PARTS="soak-unit soak-fuzz"; RESUME=1 skips those that passed)
-	@$(PARTS_RUNNER) $(SOAK_RESULTS) $(if $(RESUME),--resume) $(filter-out soak-seeds,$(PARTS)) --idle $(filter soak-seeds,$(PARTS))
+	@$(PARTS_RUNNER) $(SOAK_RESULTS) $(if $(RESUME),--resume) $(filter-out $(IDLE_PARTS),$(PARTS)) --idle $(filter $(IDLE_PARTS),$(PARTS))
 
 soak-unit:
 	SOAK=1 FUZZ_SECONDS=$(FUZZ_SECONDS) SLUICE_FAULT_ROUNDS=40 $(UNIT_TESTS)
@@ -56,14 +60,14 @@ simulation-coverage: planted-build ## list the branches of Sessions and Replicat
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
 PREVIOUS_COMMIT := bb204ed
 PREVIOUS_TREE := .build-$(PREVIOUS_COMMIT)
-PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/debug/sluice
+PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/release/sluice
 
-$(PREVIOUS_TREE)/.build/debug/sluice:
+$(PREVIOUS_TREE)/.build/release/sluice:
 	@scripts/setup.sh build
 	mkdir -p $(PREVIOUS_TREE)
 	git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_TREE)
 	ln -sfn ../.deps $(PREVIOUS_TREE)/.deps
-	$(QUICK_BUILD) --package-path $(PREVIOUS_TREE) -debug-info-format none --product sluice
+	$(ONE_TIME_BUILD) --package-path $(PREVIOUS_TREE) -debug-info-format none
 
 .PHONY: test-upgrade
 test-upgrade: build setup-all $(PREVIOUS_BIN) ## upgrade a cluster of release 0.4.0 node by node under load
@@ -110,9 +114,9 @@ sanitize: export ASAN_OPTIONS := quarantine_size_mb=16
 sanitize: export LSAN_OPTIONS := print_suppressions=0:suppressions=$(CURDIR)/scripts/leaks.supp
 sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills against a binary built with SANITIZER=thread or address
 	@scripts/setup.sh build test
-	DEBUG_INFO=dwarf $(QUICK_BUILD) --disable-index-store --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER) --product sluice
+	$(ONE_TIME_BUILD) --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER)
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
-	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 CHURN_COPIES=5 DURABILITY_ROUNDS=3 \
+	SLUICE_BIN="$(abspath .build-$(SANITIZER)/release/sluice)" CHURN_SECONDS=60 CHURN_COPIES=5 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
 	    $(PYTEST) Tests/Integration/load/test_bad_company.py Tests/Integration/durability/test_durability.py Tests/Integration/load/test_changes_under_load.py \
 	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)
