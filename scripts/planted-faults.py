@@ -6,8 +6,8 @@
   planted-faults.py run SIMULATION ARG...        each fault is caught; FAULTS="a b" in the environment selects some
   planted-faults.py coverage SIMULATION ARG...   lists the branches of Sessions and Replication that no seed reaches
 
-SIMULATION is the program built from the copy, and the ARGs are its seeds and its list of known failures. The switches
-exist only in the copy. Tests/Simulation/planted-faults.toml defines the faults.
+SIMULATION is the program built from the copy, and the ARGs are its first and last seed and its known failures. The
+switches exist only in the copy. Tests/Simulation/planted-faults.toml defines the faults.
 """
 
 import json
@@ -36,6 +36,7 @@ for target in package.targets where {json.dumps(COVERED_MODULES)}.contains(targe
 @dataclass(frozen=True)
 class Fault:
     name: str
+    likely_seed: int
     file: str
     checks: list[str]
     edits: list[list[str]]
@@ -96,14 +97,20 @@ def prepare(faults: list[Fault]) -> None:
         (COPY / ".deps").symlink_to(ROOT / ".deps")
 
 
-def is_caught(fault: Fault, command: list[str]) -> bool:
+def first_violation(fault: Fault, command: list[str]) -> str | None:
     environment = {**os.environ, fault.switch: "1", "LLVM_PROFILE_FILE": os.devnull}
     command = [*command, "--until", ",".join(fault.checks)]
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if result.returncode not in (0, 1):
         sys.exit(f"{fault.name}: the simulation did not run: {result.stdout}{result.stderr}")
     found = re.search(rf"^FAILED: (seed \d+ \[({'|'.join(fault.checks)})\].*)", result.stdout, re.MULTILINE)
-    print(f"{fault.name}: caught by {found[1]}" if found else f"{fault.name}: NOT CAUGHT", flush=True)
+    return found[1] if found else None
+
+
+def is_caught(fault: Fault, command: list[str]) -> bool:
+    simulation, _first_seed, _last_seed, *options = command
+    found = first_violation(fault, [simulation, str(fault.likely_seed), *options]) or first_violation(fault, command)
+    print(f"{fault.name}: caught by {found}" if found else f"{fault.name}: NOT CAUGHT", flush=True)
     return found is not None
 
 
