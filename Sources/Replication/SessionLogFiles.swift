@@ -11,7 +11,7 @@ package struct SessionLogFiles {
         dataDirectory: String, files: any FileOperations = SystemFiles(), runtime: any Runtime = SystemRuntime()
     ) {
         folder = SessionFolder(
-            path: dataDirectory + "/sessions", files: files, durability: .process, hasThreads: true,
+            path: dataDirectory + "/sessions", files: files, durability: .process, hasThreads: false,
             runtime: runtime)
     }
 
