@@ -103,10 +103,14 @@ class Part:
 
     def interrupt(self) -> None:
         """As Ctrl-C would, which lets pytest stop its brokers and servers. `timeout` has its own process group."""
+        groups = set()
         for process in (int(path.name) for path in Path("/proc").glob("[0-9]*")):
             with contextlib.suppress(ProcessLookupError):
                 if os.getsid(process) == self.process.pid:
-                    os.kill(process, signal.SIGINT)
+                    groups.add(os.getpgid(process))
+        for group in groups:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(group, signal.SIGINT)
         self.process.wait()
 
 

@@ -8,6 +8,7 @@ count the process's threads and descriptors, so each suite runs serially in a pr
 import argparse
 import os
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -91,6 +92,8 @@ def main() -> int:
     if not suites:
         parser.exit(2, f"No test matches {options.filter!r}. Try a module such as TopicsTests.\n")
 
+    # With Python's own handler, the pool would go on to run all remaining suites.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     results = []
     with ThreadPoolExecutor(options.jobs) as pool:
         runs = [pool.submit(run_suite, command, suite, options.filter, count) for suite, count in suites.items()]

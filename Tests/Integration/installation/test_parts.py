@@ -68,3 +68,18 @@ def test_an_interruption_ends_the_part_and_leaves_no_earlier_result(run, tmp_pat
     (tmp_path / "repaired").touch()
     assert run("--resume", "good", "hanging", "last").returncode == 0
     assert (tmp_path / "ran").read_text().split() == ["last", "good", "last"]
+
+
+def test_an_interruption_of_the_unit_tests_starts_no_further_suite(tmp_path):
+    bundle = tmp_path / "bundle"
+    bundle.write_text(
+        '#!/bin/sh\ncase "$*" in *--list-tests) seq -f "Suite%g/test" 5 ;;\n'
+        "*) [ -e ran ] && echo >>ran || { : >ran; exec tail -f /dev/null; } ;; esac\n"
+    )
+    bundle.chmod(0o755)
+    (tmp_path / "Makefile").write_text(f"unit:\n\t{sys.executable} {ROOT}/scripts/unit_tests.py --jobs 1 bundle\n")
+    with subprocess.Popen([*COMMAND, "unit"], cwd=tmp_path) as runner:
+        wait_for((tmp_path / "ran").exists)
+        runner.terminate()
+        assert runner.wait(HANG_TIMEOUT) == 143
+    assert (tmp_path / "ran").read_text() == ""
