@@ -160,8 +160,8 @@ final class MembershipServer: Sendable {
         if let name = isReplicant ? context.linkedCore?.text : status?.leader, name != context.name,
             isReplicant || state.isMember(name)
         {
-            // If it could not reach that leader, a joining node would take this for a refusal and return to its own cluster.
-            guard !pending.hasBegun || pending.request.join == nil else {
+            // If it could not reach that leader, the caller would take this for a refusal, although the change goes on.
+            guard !pending.hasBegun else {
                 throw .outcomeUnknown(reason: "\(name) has become the leader", next: "try again")
             }
             return .leader(name: name, address: state.members[name]?.address ?? "")
