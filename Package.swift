@@ -101,6 +101,7 @@ let package = Package(
             linkerSettings: [
                 .unsafeFlags([
                     "-Xlinker", "--wrap=pthread_mutex_lock", "-Xlinker", "--wrap=pthread_cond_wait",
+                    "-Xlinker", "--wrap=pthread_create",
                     "-Xlinker", "--wrap=$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF",
                 ])
             ]),

@@ -8,6 +8,7 @@
 #include <setjmp.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <ucontext.h>
@@ -69,6 +70,12 @@ int __wrap_pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex) 
     pthread_mutex_unlock(mutex);
     wait_for_lock();
     return __wrap_pthread_mutex_lock(mutex);
+}
+
+// The kernel would schedule a thread, so a seed would not repeat its run.
+int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*body)(void *), void *argument) {
+    fputs("simulated code started a thread; start a task through the node's runtime\n", stderr);
+    abort();
 }
 
 // The slow path of Synchronization.Mutex, whose word is 0 or the holder's thread id. It traps if that is the caller's.
