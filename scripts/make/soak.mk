@@ -114,9 +114,9 @@ sanitize: export ASAN_OPTIONS := quarantine_size_mb=16
 sanitize: export LSAN_OPTIONS := print_suppressions=0:suppressions=$(CURDIR)/scripts/leaks.supp
 sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills against a binary built with SANITIZER=thread or address
 	@scripts/setup.sh build test
-	$(ONE_TIME_BUILD) --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER)
+	$(ONE_TIME_BUILD) -Xswiftc -enforce-exclusivity=checked --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER)
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
-	SLUICE_BIN="$(abspath .build-$(SANITIZER)/release/sluice)" CHURN_SECONDS=60 CHURN_COPIES=5 DURABILITY_ROUNDS=3 \
+	SLUICE_BIN="$(abspath .build-$(SANITIZER)/release/sluice)" SANITIZER=$(SANITIZER) CHURN_SECONDS=60 CHURN_COPIES=5 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
 	    $(PYTEST) Tests/Integration/load/test_bad_company.py Tests/Integration/durability/test_durability.py Tests/Integration/load/test_changes_under_load.py \
 	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from support.access import suback
-from support.broker import ROOT, counters, is_debug_build
+from support.broker import ROOT, counters
 from support.bystander import Bystander
 from support.mqtt import CONNECT, PINGREQ, PINGRESP, Client, Closed, packet
 from support.overload import Overload
@@ -218,7 +218,7 @@ def test_a_client_identifier_that_everybody_fights_for_harms_nobody_else(sluice,
     assert last.message().payload == b"for the last"
     wait_for(lambda: broker.ask("listeners")[0]["current_conn"] <= 3, 10, "the others to be gone")
     # A sanitizer's own memory grows with the allocations.
-    assert is_debug_build() or memory.most < 64, (memory.most, seed)
+    assert "SANITIZER" in os.environ or memory.most < 64, (memory.most, seed)
     row(f"{count:,} clients take one client identifier from each other", "nobody else notices",
         f"all were let in; +{memory.most:.0f} MB; bystander p99 {bystander.percentile(99) * 1000:.0f} ms, nothing lost")
 
