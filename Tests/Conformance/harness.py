@@ -459,7 +459,8 @@ class Mq:
         while sum(map(len, out)) < at_least and time.monotonic() < end:
             for got, client in zip(out, clients, strict=True):
                 got += client.drain(0)
-        return out
+        # Each client gets a quiet time after the last expected message, in which a surplus one would arrive.
+        return [got + client.drain(0) for got, client in zip(out, clients, strict=True)]
 
     def expect_refused(self, data, ver=None, connack=None, reasons=None):
         """Send `data` as the first bytes of a connection: the server must close

@@ -208,6 +208,8 @@ def test_MQTT_4_7_2_1_leading_wildcard_does_not_match_dollar_topics(mq, f):
         if m is not None and m.type == C.PUBLISH:
             assert not m.topic.startswith("$"), f"{f} matched {m.topic}"
             if mq.uid in m.topic:
+                if not seen:
+                    start = time.monotonic()
                 seen.append(m.payload)
         elif seen:
             break
