@@ -26,9 +26,12 @@ final class DataDirectory: Sendable {
             || (try? FileManager.default.contentsOfDirectory(atPath: path)) == ["sluice.lock"]
         lock = open(path + "/sluice.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard lock >= 0 else {
-            throw Failure(
-                "cannot write to the data directory \(path): \(String(cString: strerror(errno))); "
-                    + "run Sluice as the directory's owner, or make the directory and its files writable")
+            let code = errno
+            let next =
+                code == ENOSPC || code == EDQUOT
+                ? "free some space on its disk"
+                : "run Sluice as the directory's owner, or make the directory and its files writable"
+            throw Failure("cannot write to the data directory \(path): \(String(cString: strerror(code))); \(next)")
         }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
             close(lock)

@@ -51,7 +51,8 @@ struct MembershipClient: Sendable {
             } catch {
                 switch error {
                 case .outcomeUnknown: unknown = error
-                case .refused where unknown != nil: break
+                case .refused(let reason, let next) where unknown != nil:
+                    unknown = .outcomeUnknown(reason: reason, next: next)
                 default: throw error
                 }
             }
