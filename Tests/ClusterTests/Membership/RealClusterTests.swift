@@ -31,6 +31,8 @@ import Testing
             let node = ClusterNode(
                 ClusterOptions(name: name, role: role, clusterName: "c", address: address, version: "1"),
                 storage: storage, mesh: mesh, logger: logger)
+            // A node whose leave is not answered learns of its removal from a refused link.
+            mesh.observe { [weak node] in node?.handle($0) }
             try node.start()
             nodes.append(node)
             return (node, mesh, address)
@@ -69,6 +71,7 @@ import Testing
         }
         firstMesh.unblock()
         try await eventually("all are linked again") { fixture.meshes.allSatisfy { $0.peers.count == 3 } }
+        try await eventually("all have a leader") { fixture.nodes[...2].allSatisfy { $0.status().hasQuorum } }
         try fixture.nodes[2].leave()
         try await eventually("it is gone") {
             firstMesh.peers.count == 2 && first.store.state.members.count == 3
