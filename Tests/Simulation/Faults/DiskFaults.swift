@@ -65,7 +65,8 @@ final class DiskFaults {
 
     /// Marks the node's disk as damaged, if the damaged copies remain a minority.
     private func admitDamage(on node: SimulatedNode) -> Bool {
-        let cores = world.nodes.filter { $0.isBalanced && !$0.isLeftOut && $0.role == .core }
+        // A core that is leaving has no clients, but may still vote.
+        let cores = world.nodes.filter { ($0.isBalanced || $0 === node) && !$0.isLeftOut && $0.role == .core }
         guard node.isMember, 2 * cores.count(where: { $0 === node || $0.disk.hasDamage }) < cores.count else {
             return false
         }

@@ -180,13 +180,16 @@ final class RowAudit {
     func finish() throws(Violation) {
         var missing = owed.filter { !order.hasArrived($0) && !abandoned.contains($0) }
         let end = world.now + Workload.maxDrainTime
+        // Alerts that repeat keep making rows, so the queues need not stay empty.
+        var hasDrained = false
         repeat {
             try world.run(for: 1000)
+            if !hasQueuedRows { hasDrained = true }
             let dead = Set(world.nodes.filter(\.isMember).flatMap(deadLetters.list).map(\.row))
             missing.removeAll { order.hasArrived($0) || dead.contains($0) }
         } while world.now < end
             && (hasQueuedRows || missing.contains { !mayBeDropped($0) && !deadLetters.mayBeEvicted($0) })
-        if hasQueuedRows { world.report(.rowsStalled, "rows stay queued after the faults have ended") }
+        if !hasDrained { world.report(.rowsStalled, "rows stay queued after the faults have ended: \(backlogs)") }
         world.drops.watch(for: 1500)
         try world.run(for: 1500)
         account(for: missing)
@@ -211,6 +214,14 @@ final class RowAudit {
         world.nodes.contains {
             $0.isMember && $0.rules?.active.runtime.queues.queues.contains { $0.clusterRows > 0 } != false
         }
+    }
+
+    private var backlogs: String {
+        world.nodes.flatMap { node in
+            (node.rules?.active.runtime.queues.queues ?? []).filter { $0.clusterRows > 0 }.map {
+                "\(node.name) counts \($0.ownRows) own and \($0.sharedRows) replicated rows of \($0.action.id)"
+            }
+        }.joined(separator: "; ")
     }
 
     private func account(for missing: [Row]) {
