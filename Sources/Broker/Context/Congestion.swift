@@ -26,7 +26,7 @@ final class Congestion {
     var isLogBehind = false { didSet { update() } }
     /// One of them refused writes at the end of the last tick.
     var isStorageRefusing = false
-    /// That, or a stateful rule takes no inputs.
+    /// The storage refuses writes, an action takes no rows, or a stateful rule takes no inputs.
     var mayRefuseMessages = false
     /// The filters of persistent sessions are not all known, so every QoS 1 or 2 message goes to the session log.
     var lacksFilters = false

@@ -151,7 +151,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isBroadcastQueueLong = writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
-        congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.pending.stateInputs.mayRefuse
+        congestion.mayRefuseMessages =
+            congestion.isStorageRefusing || core.rules.sets.refusesRows || core.rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
         congestion.routesLater = state.contains(.unverifiable)
     }

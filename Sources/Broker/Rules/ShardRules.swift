@@ -58,6 +58,7 @@ final class ShardRules {
 
     /// Whether rows that must be replicated have to wait for earlier ones, which are on their way into the shared log.
     var delaysRows: Bool { strictSinks.contains(where: \.delaysRows) }
+    var refusesRows: Bool { strictSinks.contains(where: \.refusesRows) }
 
     /// The runner of a topic's rules; nil when there are none. It is called when a route is read.
     func runner(for rules: [InstalledRule], topic: Bytes) -> RuleSetRunner? {

@@ -231,8 +231,11 @@ package final class ActionQueue: Sendable {
             && !isFallingBack
     }
 
-    /// Whether rows that must be replicated cannot be at present.
-    package var refusesRows: Bool { logs.shared.conditions.isSuperset(of: [.replicated, .refusing]) }
+    /// Whether rows that must be replicated cannot be at present, or would overtake local rows that cannot be read.
+    package var refusesRows: Bool {
+        let conditions = logs.shared.conditions
+        return conditions.contains(.replicated) && (conditions.contains(.refusing) || flags.contains(.moveStalled))
+    }
 
     /// Whether a row that must be replicated would overtake local rows, which are on their way.
     package var isMoving: Bool {

@@ -21,7 +21,7 @@ import JSONTree
 ///     recover a [live]                `cluster recover --keep`
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
 ///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
-///     disk a stalled|full|ok
+///     disk a stalled|full|unreadable|ok
 ///     shard a stalled|ok              its last shard runs neither timers nor tasks
 struct MachineSteps {
     let world: World
@@ -80,10 +80,11 @@ struct MachineSteps {
             for other in world.nodes where other.host != host && words[1] == "closed" {
                 world.network.reset(host, other.host)
             }
-        case ("disk", 2) where ["stalled", "full", "ok"].contains(words[1]):
+        case ("disk", 2) where ["stalled", "full", "unreadable", "ok"].contains(words[1]):
             let disk = try world.node(labelled: words[0]).disk
             disk.stalls = words[1] == "stalled" ? 1 : 0
             disk.room = words[1] == "full" ? 0 : nil
+            disk.failsReads = words[1] == "unreadable"
         case ("shard", 2) where ["stalled", "ok"].contains(words[1]):
             let stalled: Set<Int> = words[1] == "stalled" ? [SimulatedNode.shards - 1] : []
             try world.node(labelled: words[0]).broker?.suspendedShards = stalled
