@@ -115,7 +115,7 @@ protocol SessionPersistence: OutputHolder, RowStore {
     // MARK: Retained and delayed messages
 
     /// Called under the lock of the ``RetainedStore``, like the next two, so that the WAL has the same order.
-    func save(retained message: Message, origin: UInt64) -> StorageEffect
+    func save(retained message: Message, stamp: RetainedStamp) -> StorageEffect
     func deleteRetained(_ topic: Bytes, stamp: RetainedStamp?, existed: Bool) -> StorageEffect
     func deleteTombstone(_ topic: Bytes) -> StorageEffect
     /// Has the cores store a retained message, or the deletion if there is none.

@@ -203,8 +203,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             case .set(let received, let stamp):
                 guard received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
-                let outcome = retained.store(message, stamp: stamp, wall: wall) {
-                    persist { tables throws(StorageError) in try tables.save(message, origin: stamp.origin) }
+                let outcome = retained.store(message, stamp: stamp, wall: wall) { stamp in
+                    persist { tables throws(StorageError) in try tables.save(message, stamp: stamp) }
                 } discard: {
                     _ = persist { tables throws(StorageError) in
                         try tables.delete(received.topic, stamp: nil, existed: true)

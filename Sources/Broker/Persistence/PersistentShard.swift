@@ -469,9 +469,9 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     // MARK: Retained and delayed messages
 
-    func save(retained message: Message, origin: UInt64) -> StorageEffect {
+    func save(retained message: Message, stamp: RetainedStamp) -> StorageEffect {
         local?.changeRetained(message.view.topic) { tables throws(StorageError) in
-            try tables.save(message, origin: origin)
+            try tables.save(message, stamp: stamp)
         } ?? []
     }
 

@@ -95,8 +95,8 @@ final class RetainedPublisher {
         defer { withExtendedLifetime(message) {} }
         var effect: StorageEffect = []
         let writer = message.header.publisher?.writer
-        let outcome = store.store(message, wall: context.wall) {
-            effect = persistence?.save(retained: message, origin: writer?.origin ?? 0) ?? []
+        let outcome = store.store(message, wall: context.wall) { stamp in
+            effect = persistence?.save(retained: message, stamp: stamp) ?? []
             guard effect.contains(.refused) else { return true }
             guard writer?.isWill == true else { return false }
             // No client sends a will again. It is retained in memory, and the message that it replaces leaves the disk.

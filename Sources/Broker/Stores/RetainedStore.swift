@@ -78,10 +78,14 @@ final class RetainedStore: Sendable {
     /// A node without a mesh has none for deletions.
     private static func stamp(of topic: Bytes, in state: State) -> RetainedStamp? {
         guard state.replica == nil else { return state.replica?[topic]?.stamp }
-        guard let message = find(topic, in: state.root), let writer = message.header.publisher?.writer else {
-            return nil
-        }
-        return RetainedStamp(time: HybridClock.reading(wall: message.traits.receivedAt), origin: writer.origin)
+        guard let message = find(topic, in: state.root), message.header.publisher?.writer != nil else { return nil }
+        return impliedStamp(of: message)
+    }
+
+    /// The stamp of a message that no other node gets.
+    private static func impliedStamp(of message: Message) -> RetainedStamp {
+        let origin = message.header.publisher?.writer?.origin ?? 0
+        return RetainedStamp(time: HybridClock.reading(wall: message.traits.receivedAt), origin: origin)
     }
 
     /// Runs a change under the lock.
@@ -108,26 +112,30 @@ final class RetainedStore: Sendable {
     ///     ``BirthRecord`` cannot be stored, since the previous one would give wrong names. Other nodes keep the new one.
     /// - Returns: `full` when the topic has none yet and there are as many as may be, and when there is no room for the message.
     func store(
-        _ message: Message, stamp: RetainedStamp? = nil, wall: Int64, persist: () -> Bool = { true },
+        _ message: Message, stamp: RetainedStamp? = nil, wall: Int64, persist: (RetainedStamp) -> Bool = { _ in true },
         discard: () -> Void = {}
     ) -> Outcome {
         let levels = Self.levels(of: message.view.topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
         return change(wall: wall) { state in
             withExtendedLifetime(message) {
+                let before = state.replica?[message.view.topic]
                 guard let stamp else {
                     let writer = message.header.publisher?.writer
                     guard Self.successor(of: writer, on: message.view.topic, wall: wall, in: state) == nil else {
                         return .older
                     }
-                    let outcome = place(message, levels, &state, persist)
-                    guard case .stored = outcome, !Self.isLocal(message.view.topic) else { return outcome }
-                    return .stored(state.replica?.write(message.view.topic, isDeleted: false, wall: wall, by: writer))
+                    let own =
+                        Self.isLocal(message.view.topic)
+                        ? nil : state.replica?.write(message.view.topic, isDeleted: false, wall: wall, by: writer)
+                    let outcome = place(message, levels, &state) { persist(own ?? Self.impliedStamp(of: message)) }
+                    if case .stored = outcome { return .stored(own) }
+                    state.replica?.revert(message.view.topic, to: before)
+                    return outcome
                 }
-                let before = state.replica?[message.view.topic]
                 guard state.replica?.admit(message.view.topic, stamp: stamp, isDeleted: false, wall: wall) == .admitted
                 else { return .older }
-                let outcome = place(message, levels, &state, hasArrived: true, persist)
+                let outcome = place(message, levels, &state, hasArrived: true) { persist(stamp) }
                 if case .stored = outcome { return outcome }
                 state.replica?.revert(message.view.topic, to: before)
                 if BirthRecord.isRecord(message.view.topic),
@@ -143,16 +151,14 @@ final class RetainedStore: Sendable {
     }
 
     /// A message from an earlier life of the node: as old as it is, and there whatever the limits are now.
-    /// - Parameter origin: of its stamp; 0 if that is unknown.
-    func restore(_ message: Message, origin: UInt64 = 0) -> Outcome {
+    func restore(_ message: Message, stamp: RetainedStamp) -> Outcome {
         let topic = message.view.topic
         let levels = Self.levels(of: topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
         return change(wall: 0) { state in
             let outcome = place(message, levels, &state, isBounded: false) { true }
             if case .stored = outcome, !Self.isLocal(topic) {
-                let time = HybridClock.reading(wall: message.traits.receivedAt)
-                state.replica?.restore(topic, stamp: RetainedStamp(time: time, origin: origin), isDeleted: false)
+                state.replica?.restore(topic, stamp: stamp, isDeleted: false)
             }
             return outcome
         }

@@ -80,8 +80,8 @@ struct LinkReceiver {
                 let isWanted = shard.context.settings.retainerEnabled || BirthRecord.isRecord(received.topic)
                 guard isWanted, received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
-                let outcome = store.store(message, stamp: stamp, wall: wall) {
-                    shard.persistence?.save(retained: message, origin: stamp.origin).contains(.refused) != true
+                let outcome = store.store(message, stamp: stamp, wall: wall) { stamp in
+                    shard.persistence?.save(retained: message, stamp: stamp).contains(.refused) != true
                 } discard: {
                     _ = shard.persistence?.deleteRetained(received.topic, stamp: nil, existed: true)
                 }

@@ -23,12 +23,23 @@ struct RetainedTables {
     /// What a node says of itself is not stored.
     static func stores(_ topic: Bytes) -> Bool { !topic.starts(with: "$SYS/".utf8) }
 
-    /// - Parameter origin: of its stamp, which tells after a restart whose will it is; 0 if it is no client's.
-    func save(_ message: Message, origin: UInt64) throws(StorageError) {
+    /// A stamp is later than its message if another node's clock is ahead. Its time is then stored as the message's
+    /// target, because with the message's own time it would lose against older changes after a restart.
+    func save(_ message: Message, stamp: RetainedStamp) throws(StorageError) {
         defer { withExtendedLifetime(message) {} }
+        let isImplied = stamp.time == HybridClock.reading(wall: message.traits.receivedAt)
+        let time = isImplied ? [] : withUnsafeBytes(of: stamp.time.littleEndian) { Array($0) }
         try batch.put(message.view.topic, in: Self.messages) {
-            StoredMessageCodec.append(message.view, origin: origin, to: $0)
+            StoredMessageCodec.append(message.view, targetBytes: time, origin: stamp.origin, to: $0)
         }
+    }
+
+    private static func stamp(of message: StoredMessageCodec.Decoded) -> RetainedStamp {
+        let time = message.target?.sharedFilter.withUnsafeBytes { bytes in
+            var reader = StoredReader(bytes)
+            return reader.integer(UInt64.self)
+        }
+        return RetainedStamp(time: time ?? HybridClock.reading(wall: message.traits.receivedAt), origin: message.origin)
     }
 
     /// - Parameter existed: there was a message, whose place the stamp takes.
@@ -101,7 +112,7 @@ struct RetainedTables {
                 guard decoded.traits.expiresAt > now else {
                     return topic.withUnsafeBytes { batch.delete($0, in: messages) }
                 }
-                guard case .stored = retained.restore(decoded.makeMessage(), origin: decoded.origin) else {
+                guard case .stored = retained.restore(decoded.makeMessage(), stamp: stamp(of: decoded)) else {
                     return unreadable += 1
                 }
             }
