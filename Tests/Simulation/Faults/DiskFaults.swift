@@ -66,7 +66,9 @@ final class DiskFaults {
     /// Marks the node's disk as damaged, if the damaged copies remain a minority.
     private func admitDamage(on node: SimulatedNode) -> Bool {
         // A core that is leaving has no clients, but may still vote.
-        let cores = world.nodes.filter { ($0.isBalanced || $0 === node) && !$0.isLeftOut && $0.role == .core }
+        let cores = world.nodes.filter {
+            ($0.isBalanced || $0 === node || $0.isMember && $0.disk.hasDamage) && !$0.isLeftOut && $0.role == .core
+        }
         guard node.isMember, 2 * cores.count(where: { $0 === node || $0.disk.hasDamage }) < cores.count else {
             return false
         }

@@ -180,16 +180,18 @@ final class RowAudit {
     func finish() throws(Violation) {
         var missing = owed.filter { !order.hasArrived($0) && !abandoned.contains($0) }
         let end = world.now + Workload.maxDrainTime
-        // Alerts that repeat keep making rows, so the queues need not stay empty.
-        var hasDrained = false
+        // Alerts that repeat keep making rows, so a single look may find one that is on its way.
+        var looksWithRows = 0
         repeat {
             try world.run(for: 1000)
-            if !hasQueuedRows { hasDrained = true }
+            looksWithRows = hasQueuedRows ? looksWithRows + 1 : 0
             let dead = Set(world.nodes.filter(\.isMember).flatMap(deadLetters.list).map(\.row))
             missing.removeAll { order.hasArrived($0) || dead.contains($0) }
         } while world.now < end
             && (hasQueuedRows || missing.contains { !mayBeDropped($0) && !deadLetters.mayBeEvicted($0) })
-        if !hasDrained { world.report(.rowsStalled, "rows stay queued after the faults have ended: \(backlogs)") }
+        if looksWithRows >= 3 {
+            world.report(.rowsStalled, "rows stay queued after the faults have ended: \(backlogs)")
+        }
         world.drops.watch(for: 1500)
         try world.run(for: 1500)
         account(for: missing)
