@@ -48,6 +48,7 @@ final class ResultRouter: StateHost {
             admission.request(test) { isAdmitted in
                 // Another node may have become the leader while these waited for their turn.
                 guard isAdmitted, leadership == results.leadership else { return done(.postponed) }
+                guard !rule.workers.contains(where: \.refusesRows) else { return done(.postponed) }
                 Self.run(results, rule, on: shard, done)
             }
         }

@@ -208,7 +208,7 @@ package final class SinkHandle: Sendable {
 
     /// Whether it has or may have rows that no node sends at present, so that its last success says nothing.
     private var awaitsSharedLog: Bool {
-        mayReplicate && queue.refusesRows && (requiresReplication || queue.view.sharedRows != 0)
+        mayReplicate && queue.isSharedLogRefusing && (requiresReplication || queue.view.sharedRows != 0)
     }
 
     /// Adds the rows that the worker does not have at present, and what the other senders say.

@@ -52,6 +52,8 @@ package final class ActionQueue: Sendable {
         static let fullElsewhere = Flags(rawValue: 1 << 2)
         /// The move of the local rows ends only if publishers wait a moment.
         static let awaitsMove = Flags(rawValue: 1 << 3)
+        /// A read has failed during the move. It stays set until the move ends, because a shard notices only at the end of
+        /// its tick that it has to hold messages instead of refusing them.
         static let moveStalled = Flags(rawValue: 1 << 4)
         /// No core can send its replicated rows, and they fill its buffer.
         static let unattended = Flags(rawValue: 1 << 5)
@@ -231,10 +233,12 @@ package final class ActionQueue: Sendable {
             && !isFallingBack
     }
 
+    /// Whether the cores take no rows at present.
+    package var isSharedLogRefusing: Bool { logs.shared.conditions.isSuperset(of: [.replicated, .refusing]) }
+
     /// Whether rows that must be replicated cannot be at present, or would overtake local rows that cannot be read.
     package var refusesRows: Bool {
-        let conditions = logs.shared.conditions
-        return conditions.contains(.replicated) && (conditions.contains(.refusing) || flags.contains(.moveStalled))
+        isSharedLogRefusing || flags.contains(.moveStalled) && logs.shared.conditions.contains(.replicated)
     }
 
     /// Whether a row that must be replicated would overtake local rows, which are on their way.
@@ -260,7 +264,7 @@ package final class ActionQueue: Sendable {
     /// Lets new rows go to the shared log, unless one was written locally since ``settledLocalWrites`` had that value.
     func endMove(after writes: Int) -> Bool {
         state.withLock { state in
-            if state.localWrites == writes { set([.hasLocalRows, .awaitsMove], false) }
+            if state.localWrites == writes { set([.hasLocalRows, .awaitsMove, .moveStalled], false) }
             return state.localWrites == writes
         }
     }

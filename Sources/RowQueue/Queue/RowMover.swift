@@ -17,6 +17,8 @@ final class RowMover {
     private var runs: [Run] = []
     private var commit: CommitOutcome?
     private var lowestBytes = Int.max
+    /// The last read of the local rows has failed.
+    private(set) var isStalled = false
 
     init(_ queue: ActionQueue) {
         self.queue = queue
@@ -39,8 +41,8 @@ final class RowMover {
         let writes = runs.isEmpty ? queue.settledLocalWrites : nil
         let hasMore = !runs.isEmpty || scan()
         let result = submit()
-        let isStalled = result != .complete && result != .pending
-        queue.set(.moveStalled, isStalled)
+        isStalled = result != .complete && result != .pending
+        if isStalled { queue.set(.moveStalled, true) }
         queue.set(.awaitsMove, !isStalled && (bytes <= Self.batchBytes || bytes > lowestBytes + Self.maxGrowth))
         if result == .complete, !hasMore, let writes, queue.endMove(after: writes) {
             queue.noteChange()

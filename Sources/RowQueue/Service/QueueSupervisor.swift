@@ -39,7 +39,7 @@ final class QueueSupervisor {
 
     /// Whether the next pass may find something to do although nothing has happened.
     var isWaiting: Bool { undecidedSince != nil || checkIn != nil }
-    var isMoving: Bool { mover != nil && !queue.flags.contains(.moveStalled) }
+    var isMoving: Bool { mover?.isStalled == false }
     var sharedKey: UInt64? { lease?.sources.shared?.key }
 
     func step(_ shared: SharedQueues, isStopping: Bool, now: Int64) {
