@@ -163,6 +163,8 @@ package enum SinkOperations {
     ) { plane, _, request in
         let queue = try disabledQueue(request.id, plane) ?? sink(request.id, plane).queue
         let id = queue.action.id
+        // The first batch after a pause then has all acknowledged rows.
+        if !request.paused { plane.rules.active.settle() }
         guard plane.rules.active.runtime.queues.setPaused(request.paused, queue) else {
             throw ControlError(
                 .unavailable,

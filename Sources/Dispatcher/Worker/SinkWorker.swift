@@ -132,13 +132,17 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         _ run: DeliveryRun, _ goal: Handover.Goal, _ orders: WorkerControl.Orders, _ clock: ClockReading
     ) -> Int64 {
         var now = clock.uptimeNanoseconds
+        let wasPaused = control.queue.isPaused
         inbox.take(into: &round, takesRows: true, except: laterFormat(orders))
         removeDrops(for: run, now)
         let wasCaughtUp = run.backlog.isCaughtUp
         run.take(&round, clock: clock)
         if !wasCaughtUp, run.backlog.isCaughtUp { inbox.withBuffer { $0.endCatchUp(takenBytes: run.ledger.bytes) } }
-        // After the rows have been taken, since a pause applies to all rows that follow it in the log.
-        run.scheduler.isPaused = control.queue.isPaused && goal != .flush(ignoresPause: true) || run.lease.isExpired
+        // A pause applies to all rows that follow it in the log, and a resume waits for all rows that precede it.
+        let isPaused = wasPaused || control.queue.isPaused
+        // Taking the rows may have consumed the resume's wake-up.
+        if isPaused, !control.queue.isPaused { inbox.wake() }
+        run.scheduler.isPaused = isPaused && goal != .flush(ignoresPause: true) || run.lease.isExpired
         if goal != .deliver { run.scheduler.destinations.flush(now) }
         run.scheduler.destinations.isUrgent = orders.isUrgent
         run.settle()

@@ -58,6 +58,20 @@ def test_a_paused_sink_buffers_its_rows_over_a_restart(sluice, client, faulty_re
     wait_for(lambda: [request.json["n"] for request in receiver.seen] == list(range(10)), 10, "10 rows in order")
 
 
+def test_the_first_batch_after_a_pause_has_all_acknowledged_rows(sluice, client, faulty_receiver):
+    """A shard gathers the rows of a burst for some milliseconds after it has acknowledged them."""
+    receiver = faulty_receiver()
+    options = "      batch: {max_messages: 100, max_wait: 0ms}"
+    broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url, options=options)})
+    publisher = client(broker)
+    for earlier in range(30):
+        broker.ask("sinks pause", "http:hook")
+        publish(publisher, 12)
+        broker.ask("sinks resume", "http:hook")
+        wait_for(lambda earlier=earlier: len(receiver.seen) > earlier, what="a request")
+        assert [row["n"] for row in receiver.seen[earlier].json] == list(range(12))
+
+
 def test_the_pause_of_a_removed_sink_is_forgotten(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     text = webhook_rule("hook", "h/#", receiver.url)
