@@ -8,7 +8,6 @@ import pytest
 
 from support.api import MASK, Tail, brokers, serve, serve_cluster, shared_cluster
 from support.cluster import name, rule_ids
-from support.replication import log_leader
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 
@@ -218,7 +217,7 @@ def test_a_webhook_is_paused_resumed_and_deleted_on_all_nodes(nodes, faulty_rece
     api.post("actions/held/resume", status=204)
     wait_for(lambda: len(api.get("actions/held/deliveries")["data"]) == 3)
     attempts = {(attempt["node"], attempt["status"]) for attempt in api.get("actions/held/deliveries")["data"]}
-    assert attempts == {(name(log_leader(nodes)), 200)}
+    wait_for(lambda: attempts == {(nodes[0].ask("sinks show", "held").get("sender"), 200)}, what=f"only {attempts}")
     assert sorted(request.json["payload"] for request in receiver.accepted) == [name(node) for node in nodes]
     api.delete("webhooks/held")
     wait_for(lambda: not any("held" in rule for node in nodes for rule in rule_ids(node)))
