@@ -164,7 +164,9 @@ package final class StateService: StateLogObserver, @unchecked Sendable {
         }
         for query in work.queries { query(worker) }
         drains = (drains + work.drains).filter { drain in
-            guard now < drain.deadline, !drain.states.isDisjoint(with: reports.latest.live) else {
+            // A rollback makes an ended state active again, and then it never drains.
+            let isDraining = reports.latest.live.contains { drain.states.contains($0) && rules?.has($0) != true }
+            guard now < drain.deadline, isDraining else {
                 drain.done()
                 return false
             }
