@@ -5,9 +5,10 @@ import Sessions
 ///
 ///     version 1 · flags · hops · 0 · topic count (4) · properties count (4) · client id count (4) · user name count (4)
 ///     received at (8) · expires at (8) · id (16) · origin of a retained message's stamp, or 0 (8)
-///     [only from version 0.1: identifiers count (4) · filter count (4) · identifiers (4 each) · filter]
+///     [with the flag `extended`: identifiers count (4) · filter count (4) · identifiers (4 each) · filter]
 ///     client id · user name · topic · properties · payload
 ///
+/// The filter field holds the time of a retained message's stamp, a will's details, or a filter of version 0.1.
 /// Little-endian. The publisher's session is not in it: its number means nothing in another life of the node.
 struct StoredMessageCodec {
     static let version: UInt8 = 1
