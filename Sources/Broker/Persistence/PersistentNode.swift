@@ -93,6 +93,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             }
         }
         try RetainedTables.restore(services.retained, from: store, now: now, logger: services.logger)
+        if services.retained.count > 0 { retainedSync?.noteRestored() }
     }
 
     /// Takes part in the session log, and imports the sessions that an earlier version left in the WAL.

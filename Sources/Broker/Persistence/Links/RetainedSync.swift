@@ -29,6 +29,8 @@ final class RetainedSync: Sendable {
         var isComplete = false
         /// It has no retained messages of this cluster from an earlier run, so it cannot serve until it is complete.
         var isEmpty = false
+        /// Its store had retained messages at the start. A member may have lost them all, as in a power loss.
+        var hasRestored = false
     }
 
     private let conditions: NodeConditions
@@ -60,6 +62,8 @@ final class RetainedSync: Sendable {
         }
     }
 
+    func noteRestored() { state.withLock { $0.hasRestored = true } }
+
     func setServed(_ isServed: Bool) { change { $0.isServed = isServed } }
 
     func linkUp(_ peer: MeshPeer) { change { $0.peers[peer.slot] = Peer(identity: peer, linkedAt: time.now) } }
@@ -80,8 +84,8 @@ final class RetainedSync: Sendable {
         change { state in
             guard state.peers[peer.slot]?.identity.association == peer.association else { return }
             state.peers[peer.slot]?.isAnswering = false
-            // A full disk keeps only a new node from serving, because equal disks fill together.
-            if hasAll || !state.isEmpty { state.peers[peer.slot]?.hasSentAll = true }
+            // A full disk keeps only a node without stored messages from serving, because equal disks fill together.
+            if hasAll || state.hasRestored && !state.isEmpty { state.peers[peer.slot]?.hasSentAll = true }
         }
     }
 
