@@ -140,8 +140,6 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         if !wasCaughtUp, run.backlog.isCaughtUp { inbox.withBuffer { $0.endCatchUp(takenBytes: run.ledger.bytes) } }
         // A pause applies to all rows that follow it in the log, and a resume waits for all rows that precede it.
         let isPaused = wasPaused || control.queue.isPaused
-        // Taking the rows may have consumed the resume's wake-up.
-        if isPaused, !control.queue.isPaused { inbox.wake() }
         run.scheduler.isPaused = isPaused && goal != .flush(ignoresPause: true) || run.lease.isExpired
         if goal != .deliver { run.scheduler.destinations.flush(now) }
         run.scheduler.destinations.isUrgent = orders.isUrgent
