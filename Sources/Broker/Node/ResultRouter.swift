@@ -37,10 +37,7 @@ final class ResultRouter: StateHost {
     }
 
     func act(on results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void) {
-        let current = rules.active.rule(results.state.ruleID)
-        let isCurrent = current?.isEnabled == true && current?.state?.name == results.state
-        let ended = isCurrent ? nil : state.withLock { $0.ended[results.state] }
-        guard let rule = ended ?? current else { return done(.noRule) }
+        guard let rule = rule(of: results.state) else { return done(.noRule) }
         execute(for: results, done) { shard in
             let admission = shard.admission
             let leadership = results.leadership
@@ -48,10 +45,18 @@ final class ResultRouter: StateHost {
             admission.request(test) { isAdmitted in
                 // Another node may have become the leader while these waited for their turn.
                 guard isAdmitted, leadership == results.leadership else { return done(.postponed) }
-                guard !rule.workers.contains(where: \.refusesRows) else { return done(.postponed) }
+                // An edit may also have stopped the rule's actions.
+                guard self.rule(of: results.state) === rule else { return done(.postponed) }
                 Self.run(results, rule, on: shard, done)
             }
         }
+    }
+
+    /// The version of the rule whose actions get the results of this state.
+    private func rule(of name: StateName) -> InstalledRule? {
+        let current = rules.active.rule(name.ruleID)
+        let isCurrent = current?.isEnabled == true && current?.state?.name == name
+        return isCurrent ? current : state.withLock { $0.ended[name] } ?? current
     }
 
     func discard(_ results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void) {

@@ -27,6 +27,7 @@ final class PublishAdmission {
     enum Obstacle: Equatable {
         /// A sink of these rules is full. It ends with the rule set `installs`.
         case rules(RuleSetRunner, installs: Int)
+        /// It is full, or must replicate its rows and cannot.
         case sink(SinkHandle)
         case unwritableStorage
         case log
@@ -113,7 +114,7 @@ final class PublishAdmission {
     /// - Returns: nil if the producer may go on.
     func obstacle(to demand: Demand, of producer: Producer? = nil) -> Obstacle? {
         if let set = demand.rules, rules.isCongested(set) { return .rules(set, installs: rules.sets.installs) }
-        if let sink = demand.sinks.first(where: \.isCongested) { return .sink(sink) }
+        if let sink = demand.sinks.first(where: { persists(.sink($0)) }) { return .sink(sink) }
         if demand.needsWritableStorage, persists(.unwritableStorage) { return .unwritableStorage }
         if demand.isStored, congestion.isLogBehind { return .log }
         if case let nodes = demand.nodes & congestion.nodes, nodes != 0 {
@@ -140,7 +141,7 @@ final class PublishAdmission {
     private func persists(_ obstacle: Obstacle) -> Bool {
         switch obstacle {
         case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)
-        case .sink(let sink): sink.isCongested
+        case .sink(let sink): sink.isCongested || sink.refusesRows
         case .unwritableStorage: persistence?.isWritable == false
         case .log: congestion.isLogBehind
         case .link(let slot): congestion.nodes & 1 << UInt64(slot) != 0
