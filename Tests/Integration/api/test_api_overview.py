@@ -3,7 +3,7 @@
 import pytest
 
 from support.api import shared_cluster
-from support.cluster import name
+from support.cluster import name, wait_for_nodes
 from support.waiting import wait_for
 
 RULES = """
@@ -66,3 +66,4 @@ def test_it_answers_with_frozen_nodes_and_without_quorum(nodes):
         assert not overview["cluster"]["quorum"]
         assert {alarm["node"] for alarm in overview["alarms"]} == {name(nodes[0])}
     wait_for(lambda: api.get("overview")["missing_nodes"] == [], 30)
+    wait_for_nodes(nodes, 3)
