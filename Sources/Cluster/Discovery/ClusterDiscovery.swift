@@ -179,7 +179,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
 
     private func join(_ candidate: DiscoveryChoice.Candidate) {
         do throws(MetaFailure) {
-            _ = try node.join(candidate.address, discards: false)
+            _ = try node.join(candidate.address, discards: false, isDiscovered: true)
             logger.notice("The node has discovered its cluster.", metadata: ["cluster.via": "\(candidate.name)"])
             state.withLock { state in
                 state.failure = nil

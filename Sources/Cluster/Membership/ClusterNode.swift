@@ -127,10 +127,12 @@ package final class ClusterNode: Sendable {
     // MARK: Changes
 
     /// Joins the cluster of the node at `name@host`, `name@host:port` or `host:port`. Blocks until it has that state.
-    /// - Parameter discards: whether this node's own rules and data may be set aside.
+    /// - Parameters:
+    ///   - discards: whether this node's own rules and data may be set aside.
+    ///   - isDiscovered: discovery has chosen the target. Only an operator may join a node that has left.
     /// - Returns: notes for the operator.
-    package func join(_ target: String, discards: Bool) throws(MetaFailure) -> [String] {
-        try joiner.join(target, discards: discards)
+    package func join(_ target: String, discards: Bool, isDiscovered: Bool = false) throws(MetaFailure) -> [String] {
+        try joiner.join(target, discards: discards, isDiscovered: isDiscovered)
     }
 
     /// See ``LeaveIntent/begin()``. The caller then hands over the node's data, and calls ``leave(abandons:discards:)``.

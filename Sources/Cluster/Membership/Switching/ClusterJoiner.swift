@@ -9,7 +9,7 @@ struct ClusterJoiner: Sendable {
     let joinGuard: JoinGuard
     let entry: ClusterEntry
 
-    func join(_ target: String, discards: Bool) throws(MetaFailure) -> [String] {
+    func join(_ target: String, discards: Bool, isDiscovered: Bool) throws(MetaFailure) -> [String] {
         let options = context.options
         guard let address = ClusterAddress(target) else {
             throw .refused(reason: "\"\(target)\" is not a node", next: "sluice ctl cluster join name@host[:port]")
@@ -27,6 +27,12 @@ struct ClusterJoiner: Sendable {
         server.drain()
         try joinGuard.check(joining: nil, discards: discards)
         let offer = try client.askForOffer(via: try reach(address)).cluster
+        // Seconds may have passed since discovery asked that node.
+        guard !isDiscovered || offer.standing == .open else {
+            throw .refused(
+                reason: "the node at \(address.text) is no longer in a cluster", next: "discovery tries the other nodes"
+            )
+        }
         guard offer.name == options.clusterName else {
             throw .refused(
                 reason: "that cluster is \"\(offer.name)\", but this node's cluster.name is \"\(options.clusterName)\"",
