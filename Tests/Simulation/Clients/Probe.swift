@@ -43,6 +43,8 @@ final class Probe: SimulatedClient {
         isSubscribed = false
         pendingFilter = nil
         expectedFilter = nil
+        // The markers for the previous session's filter may still arrive.
+        filterCount += 1
         subscribe(to: ["probe/+", markerTopic], qos: .atMostOnce)
     }
 
