@@ -13,14 +13,19 @@ from support.waiting import wait_for
 
 
 @pytest.fixture
-def bridged(sluice, tmp_path):
+def broker(sluice):
+    return sluice(rules={"seen.yaml": SEEN})
+
+
+@pytest.fixture
+def bridged(broker, tmp_path):
     """A Mosquitto with a bridge to Sluice for one topic tree: `bridged(options)` gives both."""
     if not (mosquitto := shutil.which("mosquitto", path="/usr/sbin:/usr/bin")):
         pytest.skip("mosquitto is not installed")
     started = []
 
     def start(*options):
-        broker, port = sluice(rules={"seen.yaml": SEEN}), free_port()
+        port = free_port()
         (tmp_path / "mosquitto.conf").write_text("\n".join([
             f"listener {port} 127.0.0.1", "allow_anonymous true", "connection sluice", f"address 127.0.0.1:{broker.port}", "topic br/# both 1", *options]))
         started.append(subprocess.Popen([mosquitto, "-c", tmp_path / "mosquitto.conf"], stderr=subprocess.DEVNULL))
@@ -62,11 +67,12 @@ def test_a_bridge_is_known_at_once_and_keeps_what_is_retained(bridged, client, o
     assert [message.payload for message in live.messages].count(b"from there") == 1
 
 
-def test_a_bridge_says_whether_it_is_connected(bridged, client):
+def test_a_bridge_says_whether_it_is_connected(broker, bridged, client):
     """As it does on Mosquitto, which others watch."""
-    here, there = bridged("remote_clientid br1")
-    watcher = client(here)
+    # The watcher comes first: a subscription during the bridge's publish may get it twice, retained and live.
+    watcher = client(broker)
     watcher.subscribe("$SYS/broker/connection/#", qos=1)
+    _, there = bridged("remote_clientid br1")
     assert watcher.message().payload == b"1"
     there.process.kill()
     assert watcher.message().payload == b"0"
