@@ -11,6 +11,8 @@ import contextlib
 import json
 import os
 import re
+import resource
+import shutil
 import signal
 import subprocess
 import sys
@@ -19,8 +21,11 @@ from collections import Counter
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+CLEAR_LINE = "\r\x1b[K"
 FAILURE_LINES_SHOWN = 300
 LOWEST_PRIORITY = 19
+LOG_TAIL_BYTES = 4096
+PROGRESS_INTERVAL_SECONDS = 0.25
 OUTCOMES = ("passed", "failed", "skipped")
 # The last line of pytest, or a line such as `unit: 3 passed, 0 failed`.
 CLOSING_LINE = re.compile(r"^(?:=+ |[\w-]+: )?((?:\d+ [a-z]+(?:, )?)+)(?: in [\d.]+s.*)?$", re.MULTILINE)
@@ -91,6 +96,16 @@ class Part:
         except OSError as error:
             print(f"{self.target}: cannot lower its priority: {error}", file=sys.stderr)
 
+    def progress(self) -> str:
+        """The part's name, its running time, and the last line of its log."""
+        with self.log.open("rb") as log:
+            log.seek(max(0, self.log.stat().st_size - LOG_TAIL_BYTES))
+            last_line = log.read().decode(errors="replace").rstrip().rpartition("\n")[2]
+        # A progress line of pytest is mostly dots.
+        last_line = re.sub(r"\.{4,} *|[^ -~]", "", last_line)
+        minutes, seconds = divmod(int(time.monotonic() - self.started_at), 60)
+        return f"{self.target} {minutes}:{seconds:02} {last_line}"
+
     def finish(self, status: int, cpu_seconds: float) -> None:
         self.process.returncode = os.waitstatus_to_exitcode(status)
         log = self.log.read_text(errors="replace")
@@ -114,6 +129,20 @@ class Part:
         self.process.wait()
 
 
+def wait_for_exit(parts: list[Part]) -> tuple[int, int, resource.struct_rusage]:
+    """Waits until a part exits. Meanwhile a terminal shows the progress of the first part that is not an idle one."""
+    if not sys.stdout.isatty():
+        return os.wait4(-1, 0)
+    shown = min(parts, key=lambda part: part.is_idle)
+    try:
+        while not (exited := os.wait4(-1, os.WNOHANG))[0]:
+            print(CLEAR_LINE + shown.progress()[: shutil.get_terminal_size().columns - 1], end="", flush=True)
+            time.sleep(PROGRESS_INTERVAL_SECONDS)
+        return exited
+    finally:
+        print(CLEAR_LINE, end="", flush=True)
+
+
 def run(folder: Path, targets: list[str], idle_targets: list[str]) -> None:
     """Runs the two lists side by side, each in its order."""
     queues = {False: list(targets), True: list(idle_targets)}
@@ -128,7 +157,7 @@ def run(folder: Path, targets: list[str], idle_targets: list[str]) -> None:
         for is_idle in queues:
             start_next(is_idle)
         while running:
-            process, status, usage = os.wait4(-1, 0)
+            process, status, usage = wait_for_exit(list(running.values()))
             part = running.pop(process)
             part.finish(status, usage.ru_utime + usage.ru_stime)
             start_next(part.is_idle)

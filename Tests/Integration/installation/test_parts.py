@@ -1,5 +1,8 @@
 """The runner of `make test`, `make test-all` and `make soak`, on a Makefile of the test."""
 
+import os
+import re
+import select
 import subprocess
 import sys
 from pathlib import Path
@@ -7,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from support.broker import ROOT
+from support.terminal import open_terminal
 from support.waiting import HANG_TIMEOUT, wait_for
 
 COMMAND = [sys.executable, ROOT / "scripts/parts.py", "results"]
@@ -19,6 +23,7 @@ crashed: ; @echo '3 passed, 0 failed'; false
 ignored: ; @echo '3 passed, 2 errors in 0.1s'
 empty: ; @echo '=== 2 skipped in 0.1s ==='
 absent: ; @echo 'absent: skipped, no folder is set'
+halfway: ; @printf 'first\\n........ [ 50%%]'; timeout 60 cat gate
 hanging: ; @test -e repaired || timeout 60 sh -c 'echo $$$$ > new; mv new pid; exec sleep 60'
 """
 
@@ -55,6 +60,23 @@ def test_a_failed_part_stops_no_other_and_only_it_is_resumed(run, tmp_path):
 def test_the_last_line_adds_up_the_parts(run, arguments, summary):
     result = run(*arguments.split())
     assert (result.stdout.splitlines()[-1], result.returncode) == (summary, int(" 0 failed" not in summary))
+
+
+def test_only_a_terminal_shows_the_progress_of_a_part(run, tmp_path):
+    assert "\x1b" not in run("good").stdout
+    os.mkfifo(tmp_path / "gate")
+    reader, terminal = open_terminal(columns=80)
+    shown = bytearray()
+
+    def shows_progress():
+        if select.select([reader], [], [], 0)[0]:
+            shown.extend(os.read(reader, 65536))
+        return re.search(rb"\r\x1b\[Khalfway \d+:\d\d \[ 50%\]", shown)
+
+    with open(reader), open(terminal), subprocess.Popen([*COMMAND, "halfway"], cwd=tmp_path, stdout=terminal) as runner:
+        wait_for(shows_progress, what=lambda: f"a progress line in {shown}")
+        (tmp_path / "gate").write_text("")
+        assert runner.wait(HANG_TIMEOUT) == 0
 
 
 def test_an_interruption_ends_the_part_and_leaves_no_earlier_result(run, tmp_path):
