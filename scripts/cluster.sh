@@ -39,6 +39,17 @@ start() {
     exit 1
 }
 
+# n1 learns the other nodes' states a moment after they have joined.
+wait_until_serving() {
+    for _ in $(seq 100); do
+        (($(ctl n1 --json cluster status | grep -c '"state" *: *"serving"') == ${#nodes[@]})) && return
+        sleep 0.3
+    done
+    echo "cluster: not all nodes are serving; their logs are in $folder/<node>/log" >&2
+    ctl n1 cluster status >&2
+    exit 1
+}
+
 case ${1:-} in
 up)
     mkdir -p "$folder"
@@ -48,6 +59,7 @@ up)
     for name in "${nodes[@]:1}"; do
         ctl "$name" --json cluster status | grep -q '"n1@127.0.0.1"' || ctl "$name" cluster join n1@127.0.0.1 >/dev/null
     done
+    wait_until_serving
     ctl n1 cluster status
     echo
     echo "n1, n2, n3 and r4 listen on 127.0.0.1: MQTT on $port to $((port + 3)), WebSocket on $ws_port to $((ws_port + 3)) (/mqtt)."

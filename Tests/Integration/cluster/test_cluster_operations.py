@@ -672,6 +672,7 @@ def test_the_cluster_to_play_with_starts(tmp_path):
             up = subprocess.run([*wrapper, script, "up"], env=environment, capture_output=True, text=True, timeout=120)
             assert up.returncode == 0, up.stdout + up.stderr
             assert "Dashboard: http://127.0.0.1:19083/#/setup?token=" in up.stdout, up.stdout
+            assert up.stdout.count(" serving ") == 4, up.stdout
             export = up.stdout.splitlines()[-1]
 
             def ctl(command):
