@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs an optimised `swift build` so that the modules that are needed first get the CPUs first. [ADR-0034]
+# Runs a whole-module `swift build` so that the modules that are needed first get the CPUs first. [ADR-0034]
 #   scripts/ordered-build.sh swift build -c release
 #
 # SwiftPM starts modules in the order of their names, which leaves the longest chain for last and a CPU idle. So it

@@ -9,7 +9,7 @@ RESUME ?=
 SOAK_SEEDS ?= 100
 SOAK_RESULTS ?= .build-soak
 # For a binary that is built once: whole modules without optimisation compile fastest, but not incrementally.
-ONE_TIME_BUILD := $(QUICK_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo --product sluice
+ONE_TIME_BUILD := $(SWIFT_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo --product sluice
 
 .PHONY: soak soak-unit soak-integration soak-browser soak-released soak-seeds soak-fuzz sanitize-thread sanitize-address
 soak: test-build build-all setup-all ## all long runs, and a table of their results (PARTS="soak-unit soak-fuzz"; RESUME=1 skips those that passed)

@@ -13,6 +13,7 @@ from support.broker import ROOT, is_debug_build
 SWIFT = """#!/bin/sh
 case "$*" in *"-c release"*) kind=release ;; *) kind=debug ;; esac
 [ ! -e broken ] || exit 1
+echo "$*" >arguments
 mkdir -p .build/$kind
 printf '#!/bin/sh\\necho %s\\n' $kind | install /dev/stdin .build/$kind/sluice
 """
@@ -46,6 +47,13 @@ def test_run_takes_the_optimised_binary_only_while_it_is_up_to_date(make, tmp_pa
     assert make("run").endswith("release\n")
     subprocess.run(change, shell=True, cwd=tmp_path, check=True)
     assert make("run").endswith("debug\n")
+
+
+def test_the_quick_build_has_flags_of_its_own_only_in_ci(make, tmp_path):
+    make("test-build")
+    assert (tmp_path / "arguments").read_text() == "build --build-tests\n"
+    assert make("run", "CI=true").endswith("debug\n")
+    assert "-whole-module-optimization" in (tmp_path / "arguments").read_text()
 
 
 def test_sudo_does_not_install_an_outdated_binary(make, tmp_path):
