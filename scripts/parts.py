@@ -140,7 +140,8 @@ def wait_for_exit(parts: list[Part]) -> tuple[int, int, resource.struct_rusage]:
             time.sleep(PROGRESS_INTERVAL_SECONDS)
         return exited
     finally:
-        print(CLEAR_LINE, end="", flush=True)
+        with contextlib.suppress(OSError):  # The terminal may have hung up.
+            print(CLEAR_LINE, end="", flush=True)
 
 
 def run(folder: Path, targets: list[str], idle_targets: list[str]) -> None:

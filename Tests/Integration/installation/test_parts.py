@@ -23,7 +23,7 @@ crashed: ; @echo '3 passed, 0 failed'; false
 ignored: ; @echo '3 passed, 2 errors in 0.1s'
 empty: ; @echo '=== 2 skipped in 0.1s ==='
 absent: ; @echo 'absent: skipped, no folder is set'
-halfway: ; @printf 'first\\n........ [ 50%%]'; timeout 60 cat gate
+halfway: ; @printf 'first\\n........ [ 50%%]'; timeout 60 tail -f /dev/null
 hanging: ; @test -e repaired || timeout 60 sh -c 'echo $$$$ > new; mv new pid; exec sleep 60'
 """
 
@@ -64,7 +64,6 @@ def test_the_last_line_adds_up_the_parts(run, arguments, summary):
 
 def test_only_a_terminal_shows_the_progress_of_a_part(run, tmp_path):
     assert "\x1b" not in run("good").stdout
-    os.mkfifo(tmp_path / "gate")
     reader, terminal = open_terminal(columns=80)
     shown = bytearray()
 
@@ -74,9 +73,11 @@ def test_only_a_terminal_shows_the_progress_of_a_part(run, tmp_path):
         return re.search(rb"\r\x1b\[Khalfway \d+:\d\d \[ 50%\]", shown)
 
     with open(reader), open(terminal), subprocess.Popen([*COMMAND, "halfway"], cwd=tmp_path, stdout=terminal) as runner:
-        wait_for(shows_progress, what=lambda: f"a progress line in {shown}")
-        (tmp_path / "gate").write_text("")
-        assert runner.wait(HANG_TIMEOUT) == 0
+        try:
+            wait_for(shows_progress, what=lambda: f"a progress line in {shown}")
+        finally:
+            runner.terminate()
+        assert runner.wait(HANG_TIMEOUT) == 143
 
 
 def test_an_interruption_ends_the_part_and_leaves_no_earlier_result(run, tmp_path):
