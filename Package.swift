@@ -18,7 +18,7 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(quickFlags, .when(configuration: .debug)),
 ]
 
-// For the command line and administration: optimising takes four times as long as compiling. [ADR-0034]
+// For code that runs only at load or for an operator: optimising takes four times as long as compiling. [ADR-0034]
 let unoptimised =
     settings + [
         .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release)),
@@ -33,8 +33,292 @@ let raftFolder = "\(Context.packageDirectory)/.deps/raft"
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let log: Target.Dependency = .product(name: "Logging", package: "swift-log")
+let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
+let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
+let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 
-// The arrows point one way, downwards in this list; `make check-imports` compares them with the sources.
+/// The last component of `path`, which is the name of the target there.
+func name(_ path: String) -> String { String(path.reversed().prefix { $0 != "/" }.reversed()) }
+
+/// A Swift module in a folder of Sources.
+func module(
+    _ folder: String, _ dependencies: [Target.Dependency], _ swiftSettings: [SwiftSetting] = settings,
+    linking: [LinkerSetting]? = nil, plugins: [Target.PluginUsage]? = nil
+) -> Target {
+    .target(
+        name: name(folder), dependencies: dependencies, path: "Sources/\(folder)", swiftSettings: swiftSettings,
+        linkerSettings: linking, plugins: plugins)
+}
+
+func program(
+    _ path: String, _ dependencies: [Target.Dependency], _ swiftSettings: [SwiftSetting] = settings,
+    exclude: [String] = []
+) -> Target {
+    .executableTarget(
+        name: name(path), dependencies: dependencies, path: path, exclude: exclude, swiftSettings: swiftSettings)
+}
+
+/// A module that only tests use.
+func helper(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
+    .target(name: name(path), dependencies: dependencies, path: path, swiftSettings: settings)
+}
+
+func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
+}
+
+/// The headers of a system library.
+func library(_ name: String, pkgConfig: String? = nil, apt: String? = nil) -> Target {
+    .systemLibrary(
+        name: name, path: "Sources/Base/System/\(name)", pkgConfig: pkgConfig, providers: apt.map { [.apt([$0])] })
+}
+
+/// C or C++ code of this project.
+func cTarget(_ name: String, linking: [LinkerSetting]? = nil) -> Target {
+    .target(name: name, path: "Sources/Base/System/\(name)", linkerSettings: linking)
+}
+
+// The groups are the folders of Sources; docs/ARCHITECTURE.md has their diagram. Each list names exactly the modules that
+// the sources import, which `make check-imports` checks.
+
+let commandLine = [
+    program(
+        "Sources/sluice",
+        [
+            "Access", "Archive", "Bench", "Broker", "Buffers", "Cluster", "ConfigSchema", "Control", "EMQXImport",
+            "EMQXSyntax", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "NodeConfig", "Replication", "RowQueue",
+            "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
+            .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+        ], unoptimised)
+]
+
+let admin = [
+    module(
+        "Admin/Management",
+        [
+            "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Cryptography", "DashboardAssets",
+            "HTTPClient", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "Sinks", "TLS", "TLSChannel", log,
+            nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
+            .product(name: "HummingbirdCore", package: "hummingbird"),
+        ], unoptimised),
+    module(
+        "Admin/Control",
+        [
+            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
+            "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks",
+            "Storage", "TLS", "Topics", "CLinux", deque, log,
+        ], unoptimised),
+    module(
+        "Admin/Setup", ["Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"], unoptimised),
+    module(
+        "Admin/EMQXImport",
+        [
+            "Access", "Buffers", "Cluster", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "NodeConfig",
+            "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics", "CZlib",
+        ], unoptimised),
+    module("Admin/Bench", ["Buffers", "MQTTClient", "MQTTCodec", "TLS", "Topics", nioCore, nioPosix]),
+    module("Admin/DashboardAssets", [], plugins: ["EmbedDashboard"]),
+    .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh", "manual.pl"]),
+]
+
+let config = [
+    module(
+        "Config/RuleFiles",
+        [
+            "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine", "Sinks", "TLS",
+            "Topics", "CProtobuf", "CZlib",
+        ]),
+    module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
+    module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
+    module("Config/ConfigSchema", ["JSONTree", "CYAML"]),
+]
+
+let broker = [
+    module(
+        "Broker",
+        [
+            "Access", "Archive", "Buffers", "Cluster", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
+            "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sessions",
+            "Sinks", "Storage", "TLS", "Topics", deque, heap, log,
+        ])
+]
+
+let mqtt = [
+    module(
+        "MQTT/Listeners",
+        [
+            "Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CLinux", "CSSL", log, nioCore,
+            nioHTTP, .product(name: "NIOEmbedded", package: "swift-nio"),
+        ]),
+    module(
+        "MQTT/Access",
+        [
+            "Buffers", "ConfigSchema", "Cryptography", "EMQXSyntax", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL",
+            "Redis", "RuleEngine", "Topics", "CCrypt", "CPCRE2", "CUnistring", log,
+            .product(name: "SwiftASN1", package: "swift-asn1"),
+        ]),
+    module("MQTT/MQTTCodec", ["Buffers", "Topics"]),
+    module("MQTT/Topics", ["Buffers"]),
+]
+
+let ruleEngine = [module("RuleEngine", ["Buffers", "Topics", "CBytes", "CCrypto", "CJQ", "CPCRE2", "CZlib"])]
+
+let state = [
+    module("State/RuleState", ["Buffers", "RowQueue", "RuleEngine", "Storage", log])
+]
+
+let sinks = [
+    module(
+        "Sinks",
+        [
+            "Archive", "Buffers", "ConfigSchema", "Cryptography", "Dispatcher", "HTTPClient", "MQTTClient", "MQTTCodec",
+            "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "TLS", "Topics", "CKafka", "CLinux", "CZlib",
+            "CZstd", deque, log,
+        ])
+]
+
+let delivery = [
+    module(
+        "Delivery/Archive",
+        ["Buffers", "Cryptography", "HTTPClient", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
+    module(
+        "Delivery/Dispatcher",
+        ["Buffers", "ConfigSchema", "RowQueue", "RuleEngine", "Storage", "CLinux", deque, heap, log]),
+    module("Delivery/RowQueue", ["Buffers", "Storage"]),
+]
+
+let clients = [
+    module("Clients/HTTPClient", ["Buffers", "CCurl", "CLinux"]),
+    module(
+        "Clients/MQTTClient",
+        [
+            "Buffers", "MQTTCodec", "TLS", "TLSChannel", nioCore, nioHTTP, nioPosix,
+            .product(name: "NIOWebSocket", package: "swift-nio"),
+        ]),
+    module("Clients/MySQL", ["Buffers", "ConfigSchema", "CMariaDB"]),
+    module("Clients/PostgreSQL", ["Buffers", "ConfigSchema", "CPostgreSQL"]),
+    module("Clients/Redis", ["Buffers", "ConfigSchema", "TLS", "CHiredis"]),
+]
+
+let cluster = [
+    module("Cluster/Replication", ["Buffers", "Cluster", "Consensus", "RowQueue", "Sessions", "Storage", deque, log]),
+    module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
+    module(
+        "Cluster/Cluster",
+        [
+            "Buffers", "Consensus", "Cryptography", "Storage", "TLS", "TLSChannel", "Topics", "CCRC32C", "CResolver",
+            deque, log, nioCore, nioPosix,
+        ]),
+    module(
+        "Cluster/Consensus", ["Buffers", "Storage", "CCRC32C", "CRaft", deque, log],
+        linking: [.unsafeFlags(["-L\(raftFolder)/lib"]), .linkedLibrary("raft")]),
+]
+
+let base = [
+    module("Base/Storage", ["Buffers", "CCRC32C"]),
+    module("Base/TLSChannel", ["Buffers", "TLS", nioCore]),
+    module("Base/TLS", ["Buffers", "CSSL"]),
+    module("Base/Cryptography", ["CCrypto"]),
+    module("Base/JSONTree", []),
+    module("Base/Buffers", ["CBytes"]),
+    module("Base/Assertions", ["CAssertions"]),
+]
+
+let system = [
+    library("CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
+    // Without pkg-config: on Debian 13 it adds -isystem, which SwiftPM refuses with a warning.
+    library("CCurl", apt: "libcurl4-openssl-dev"),
+    library("CPCRE2", pkgConfig: "libpcre2-8", apt: "libpcre2-dev"),
+    library("CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
+    library("CZstd", pkgConfig: "libzstd", apt: "libzstd-dev"),
+    library("CCrypto", pkgConfig: "libcrypto", apt: "libssl-dev"),
+    library("CSSL", pkgConfig: "libssl", apt: "libssl-dev"),
+    library("CPostgreSQL", apt: "libpq-dev"),
+    library("CMariaDB", apt: "libmariadb-dev"),
+    library("CHiredis", apt: "libhiredis-dev"),
+    library("CKafka", apt: "librdkafka-dev"),
+    // bcrypt: libxcrypt's crypt_r.
+    library("CCrypt", apt: "libcrypt-dev"),
+    // Unicode normalization of SCRAM passwords.
+    library("CUnistring", apt: "libunistring-dev"),
+    library("CRaft"),
+    library("CLinux"),
+    library("CBytes"),
+    // jq programs in a process of their own. Nothing is linked: that process looks for libjq itself.
+    cTarget("CJQ"),
+    // libprotobuf's .proto compiler, behind a C interface.
+    cTarget("CProtobuf", linking: [.linkedLibrary("protobuf")]),
+    // The C library's DNS look-ups.
+    cTarget("CResolver", linking: [.linkedLibrary("resolv")]),
+    // A start that SIGHUP does not end. Nobody imports it.
+    cTarget("CHangUp"),
+    // The switch that turns assertions on.
+    cTarget("CAssertions"),
+    // CRC32C by the processor's instruction where it has one.
+    cTarget("CCRC32C"),
+    // Coroutines for the simulation; no part of the product.
+    cTarget(
+        "CFibers",
+        linking: [
+            .unsafeFlags([
+                "-Xlinker", "--wrap=pthread_mutex_lock", "-Xlinker", "--wrap=pthread_cond_wait",
+                "-Xlinker", "--wrap=pthread_create",
+                "-Xlinker", "--wrap=$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF",
+            ])
+        ]),
+]
+
+let testsAndBenchmarks = [
+    // What an evaluation costs; `make bench-rules`.
+    program("Benchmarks/RuleBench", ["Buffers", "RuleEngine", "Topics"], exclude: ["Payloads"]),
+    // Several embedded nodes in one thread, from a seed; `make simulate`.
+    program(
+        "Tests/Simulation",
+        [
+            "Access", "Broker", "Buffers", "Cluster", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher",
+            "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "Storage", "CFibers", log,
+        ], exclude: ["known-failures.txt", "planted-faults.toml"]),
+    // A simulated network for the real mesh.
+    helper("Tests/ClusterSimulation", ["Buffers", "Cluster", nioCore]),
+    helper("Tests/TestSupport", ["CSerialTests"]),
+    .target(name: "CSerialTests", path: "Tests/CSerialTests"),
+    tests("AccessTests", ["Access", "Buffers", "ConfigSchema", "JSONTree", log]),
+    tests("ArchiveTests", ["Archive", "Buffers", "HTTPClient", "RuleEngine"]),
+    tests(
+        "BrokerTests",
+        [
+            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Consensus", "Control", "JSONTree",
+            "Listeners", "MQTTCodec", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS", log,
+        ]),
+    tests("BuffersTests", ["Buffers"]),
+    tests(
+        "ClusterTests",
+        ["Buffers", "Cluster", "ClusterSimulation", "Consensus", "TLS", "TLSChannel", "Topics", log, nioCore, nioPosix]),
+    tests("ConfigSchemaTests", ["ConfigSchema", "NodeConfig"]),
+    tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
+    tests("CryptographyTests", ["Cryptography"]),
+    tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),
+    tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
+    tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "Topics", "CZlib"]),
+    tests(
+        "RuleFilesTests",
+        [
+            "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "EMQXImport", "EMQXSyntax", "HTTPClient",
+            "JSONTree", "RuleEngine", "RuleFiles", "Sinks",
+        ]),
+    tests("SessionsTests", ["Buffers", "Sessions", "Storage"]),
+    tests("SinksTests", ["Buffers", "Dispatcher", "HTTPClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
+    tests("StorageTests", ["Buffers", "Storage", "CCRC32C"]),
+    tests("TopicsTests", ["Buffers", "Topics"]),
+]
+
+let groups: [[Target]] = [
+    commandLine, admin, config, broker, mqtt, ruleEngine, state, sinks, delivery, clients, cluster, base, system,
+    testsAndBenchmarks,
+]
+
 let package = Package(
     name: "sluice",
     products: [
@@ -52,307 +336,7 @@ let package = Package(
         .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1"), traits: []),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", .upToNextMinor(from: "2.13.0")),
     ],
-    targets: [
-        // System libraries, each behind a thin C target.
-        .systemLibrary(
-            name: "CYAML", path: "Sources/System/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        // Without pkg-config: on Debian 13 it adds -isystem, which SwiftPM refuses with a warning.
-        .systemLibrary(name: "CCurl", path: "Sources/System/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
-        .systemLibrary(
-            name: "CPCRE2", path: "Sources/System/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
-        .systemLibrary(
-            name: "CZlib", path: "Sources/System/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(
-            name: "CZstd", path: "Sources/System/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(
-            name: "CCrypto", path: "Sources/System/CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(
-            name: "CSSL", path: "Sources/System/CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CPostgreSQL", path: "Sources/System/CPostgreSQL", providers: [.apt(["libpq-dev"])]),
-        .systemLibrary(name: "CMariaDB", path: "Sources/System/CMariaDB", providers: [.apt(["libmariadb-dev"])]),
-        .systemLibrary(name: "CHiredis", path: "Sources/System/CHiredis", providers: [.apt(["libhiredis-dev"])]),
-        .systemLibrary(name: "CKafka", path: "Sources/System/CKafka", providers: [.apt(["librdkafka-dev"])]),
-        // bcrypt: libxcrypt's crypt_r.
-        .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
-        // Unicode normalization of SCRAM passwords.
-        .systemLibrary(name: "CUnistring", path: "Sources/System/CUnistring", providers: [.apt(["libunistring-dev"])]),
-        .systemLibrary(name: "CRaft", path: "Sources/System/CRaft"),
-        .systemLibrary(name: "CLinux", path: "Sources/System/CLinux"),
-        .systemLibrary(name: "CBytes", path: "Sources/System/CBytes"),
-
-        // jq programs in a process of their own. Nothing is linked: that process looks for libjq itself.
-        .target(name: "CJQ", path: "Sources/System/CJQ"),
-
-        // libprotobuf's .proto compiler, behind a C interface.
-        .target(name: "CProtobuf", path: "Sources/System/CProtobuf", linkerSettings: [.linkedLibrary("protobuf")]),
-
-        // The C library's DNS look-ups.
-        .target(name: "CResolver", path: "Sources/System/CResolver", linkerSettings: [.linkedLibrary("resolv")]),
-
-        // A start that SIGHUP does not end. Nobody imports it.
-        .target(name: "CHangUp", path: "Sources/System/CHangUp"),
-
-        // The switch that turns assertions on.
-        .target(name: "CAssertions", path: "Sources/System/CAssertions"),
-
-        // Coroutines for the simulation; no part of the product.
-        .target(
-            name: "CFibers", path: "Sources/System/CFibers",
-            linkerSettings: [
-                .unsafeFlags([
-                    "-Xlinker", "--wrap=pthread_mutex_lock", "-Xlinker", "--wrap=pthread_cond_wait",
-                    "-Xlinker", "--wrap=pthread_create",
-                    "-Xlinker", "--wrap=$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF",
-                ])
-            ]),
-
-        // CRC32C by the processor's instruction where it has one.
-        .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
-
-        .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh", "manual.pl"]),
-
-        .target(name: "Assertions", dependencies: ["CAssertions"], swiftSettings: settings),
-        .target(name: "DashboardAssets", swiftSettings: settings, plugins: ["EmbedDashboard"]),
-        .target(name: "Buffers", dependencies: ["CBytes"], swiftSettings: settings),
-        .target(name: "JSONTree", swiftSettings: settings),
-        .target(name: "Cryptography", dependencies: ["CCrypto"], swiftSettings: settings),
-        .target(name: "TLS", dependencies: ["Buffers", "CSSL"], swiftSettings: settings),
-        .target(
-            name: "TLSChannel", dependencies: ["TLS", "Buffers", .product(name: "NIOCore", package: "swift-nio")],
-            swiftSettings: settings),
-        .target(name: "HTTPClient", dependencies: ["Buffers", "CCurl", "CLinux"], swiftSettings: settings),
-        .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
-        .target(name: "Topics", dependencies: ["Buffers"], swiftSettings: settings),
-        .target(
-            name: "Consensus", dependencies: ["CRaft", "Storage", "Buffers", "CCRC32C", deque, log],
-            swiftSettings: settings, linkerSettings: [.unsafeFlags(["-L\(raftFolder)/lib"]), .linkedLibrary("raft")]),
-        .target(
-            name: "Cluster",
-            dependencies: [
-                "Consensus", "TLSChannel", "TLS", "Cryptography", "Topics", "Storage", "Buffers", "CCRC32C",
-                "CResolver", deque, log,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .target(name: "RowQueue", dependencies: ["Storage", "Buffers"], swiftSettings: settings),
-        .target(
-            name: "Sessions", dependencies: ["RowQueue", "Storage", "Topics", "Buffers", deque], swiftSettings: settings
-        ),
-        .target(
-            name: "Replication",
-            dependencies: ["Sessions", "RowQueue", "Cluster", "Consensus", "Storage", "Buffers", deque, log],
-            swiftSettings: settings),
-        .target(name: "MQTTCodec", dependencies: ["Topics", "Buffers"], swiftSettings: settings),
-        .target(
-            name: "MQTTClient",
-            dependencies: [
-                "MQTTCodec", "TLSChannel", "TLS", "Buffers",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOWebSocket", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "Bench",
-            dependencies: [
-                "MQTTClient", "MQTTCodec", "TLS", "Topics", "Buffers",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
-        .target(name: "PostgreSQL", dependencies: ["ConfigSchema", "Buffers", "CPostgreSQL"], swiftSettings: settings),
-        .target(name: "MySQL", dependencies: ["ConfigSchema", "Buffers", "CMariaDB"], swiftSettings: settings),
-        .target(name: "Redis", dependencies: ["ConfigSchema", "TLS", "Buffers", "CHiredis"], swiftSettings: settings),
-        .target(name: "EMQXSyntax", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
-        .target(
-            name: "RuleEngine",
-            dependencies: ["Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ"],
-            swiftSettings: settings),
-        .target(
-            name: "Archive",
-            dependencies: [
-                "RuleEngine", "HTTPClient", "Cryptography", "Topics", "Buffers", "CZstd", "CZlib", "CUnistring",
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "RuleState", dependencies: ["RuleEngine", "RowQueue", "Storage", "Buffers", log],
-            swiftSettings: settings),
-        .target(
-            name: "Dispatcher",
-            dependencies: ["RowQueue", "RuleEngine", "ConfigSchema", "Storage", "Buffers", "CLinux", deque, heap, log],
-            swiftSettings: settings),
-        .target(
-            name: "Sinks",
-            dependencies: [
-                "Dispatcher", "RowQueue", "RuleEngine", "ConfigSchema", "Buffers", "HTTPClient", "Cryptography",
-                "CLinux", "CZlib", "Archive", "CZstd", "PostgreSQL", "CKafka", "MQTTClient", "MQTTCodec", "Topics",
-                "MySQL", "Redis", "TLS", deque, log,
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "Access",
-            dependencies: [
-                "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "JSONTree", "CCrypt", "CPCRE2", log,
-                "CUnistring", "PostgreSQL", "MySQL", "Redis", "RuleEngine", "EMQXSyntax",
-                .product(name: "SwiftASN1", package: "swift-asn1"),
-            ],
-            swiftSettings: settings),
-        .target(name: "NodeConfig", dependencies: ["Access", "EMQXSyntax", "ConfigSchema"], swiftSettings: settings),
-        .target(
-            name: "RuleFiles",
-            dependencies: [
-                "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue", "Archive", "Topics", "Buffers",
-                "JSONTree", "CZlib", "CProtobuf", "TLS",
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "EMQXImport",
-            dependencies: [
-                "EMQXSyntax", "NodeConfig", "ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "JSONTree",
-                "Topics", "Cluster", "TLS", "Cryptography", "Buffers", "CZlib",
-            ],
-            swiftSettings: unoptimised),
-        .target(
-            name: "Listeners",
-            dependencies: [
-                "NodeConfig", "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", "CSSL", log,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "Setup",
-            dependencies: ["NodeConfig", "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CSSL"],
-            swiftSettings: unoptimised),
-        .target(
-            name: "Broker",
-            dependencies: [
-                "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
-                "RuleFiles", "RuleState", "NodeConfig", "Access", "TLS", "Archive",
-                "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "Control",
-            dependencies: [
-                "Archive", "Broker", "Replication", "Cluster", "RuleFiles", "Sinks", "Dispatcher", "RowQueue",
-                "RuleEngine", "RuleState", "NodeConfig", "Access",
-                "MQTTCodec",
-                "ConfigSchema",
-                "Topics",
-                "JSONTree", "Listeners", "Storage", "TLS", "Buffers", "CLinux", deque, log,
-            ],
-            swiftSettings: unoptimised),
-        .target(
-            name: "Management",
-            dependencies: [
-                "Archive", "Control", "Broker", "NodeConfig", "Access", "RuleFiles", "HTTPClient", "ConfigSchema",
-                "JSONTree", log,
-                "DashboardAssets", "Listeners", "TLSChannel", "TLS", "Cryptography", "Sinks", "Buffers",
-                .product(name: "HummingbirdCore", package: "hummingbird"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "HTTPTypes", package: "swift-http-types"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: unoptimised),
-        .executableTarget(
-            name: "sluice",
-            dependencies: [
-                "Archive", "Broker", "Replication", "Cluster", "Control", "Management", "RuleFiles", "RuleEngine",
-                "ConfigSchema",
-                "Access",
-                "Buffers",
-                "CHangUp", "JSONTree", "Bench", "MQTTClient", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec",
-                "Topics", "RowQueue", "Setup",
-                log,
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ],
-            swiftSettings: unoptimised),
-
-        // What an evaluation costs; `make bench-rules`. No part of the product.
-        .executableTarget(
-            name: "RuleBench", dependencies: ["RuleEngine", "Topics", "Buffers"], path: "Benchmarks/RuleBench",
-            exclude: ["Payloads"], swiftSettings: settings),
-
-        // Every test target depends on these two.
-        .target(name: "CSerialTests", path: "Tests/CSerialTests"),
-        .target(
-            name: "TestSupport", dependencies: ["CSerialTests"], path: "Tests/TestSupport", swiftSettings: settings),
-        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: settings),
-        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: settings),
-        .testTarget(
-            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: settings),
-        .testTarget(
-            name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: settings),
-        .testTarget(
-            name: "ConsensusTests", dependencies: ["Consensus", "Storage", "Buffers", log],
-            swiftSettings: settings),
-        // A simulated network for the real mesh; only for tests.
-        .target(
-            name: "ClusterSimulation",
-            dependencies: ["Cluster", "Buffers", .product(name: "NIOCore", package: "swift-nio")],
-            path: "Tests/ClusterSimulation", swiftSettings: settings),
-        // Several embedded nodes in one thread, from a seed; `make simulate`.
-        .executableTarget(
-            name: "Simulation",
-            dependencies: [
-                "Control", "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Access", "Storage",
-                "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", "JSONTree",
-                log,
-            ], path: "Tests/Simulation", exclude: ["known-failures.txt", "planted-faults.toml"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ClusterTests",
-            dependencies: [
-                "Cluster", "ClusterSimulation", "Consensus", "TLSChannel", "TLS", "Buffers", log,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: settings),
-        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: settings),
-        .testTarget(
-            name: "ConfigSchemaTests", dependencies: ["ConfigSchema", "NodeConfig", "Access"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "Dispatcher", "RowQueue", "CZlib"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ArchiveTests", dependencies: ["Archive", "HTTPClient", "RuleEngine", "Buffers"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "SinksTests", dependencies: ["Sinks", "Dispatcher", "RowQueue", "HTTPClient", "Storage"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "AccessTests",
-            dependencies: ["Access", "NodeConfig", "ConfigSchema", "Buffers", log],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ListenersTests", dependencies: ["Listeners", "NodeConfig", "ConfigSchema"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RuleFilesTests",
-            dependencies: ["RuleFiles", "Access", "EMQXImport", "EMQXSyntax", "NodeConfig", "HTTPClient"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "BrokerTests",
-            dependencies: [
-                "Broker", "Control", "Cluster", "Consensus", "NodeConfig", "ConfigSchema", "MQTTCodec", "RuleEngine",
-                "Sinks",
-                "Dispatcher", "RowQueue",
-                "Storage", "Listeners", "TLS",
-                "Buffers", log,
-            ],
-            swiftSettings: settings),
-    ],
+    targets: groups.flatMap { $0 },
     cxxLanguageStandard: .cxx17
 )
 
@@ -361,8 +345,6 @@ for target in package.targets where target.swiftSettings != nil && target.name !
     target.dependencies.append("Assertions")
     target.swiftSettings?.append(.unsafeFlags(["-Xfrontend", "-import-module", "-Xfrontend", "Assertions"]))
 }
-
-for target in package.targets where target.type == .test { target.dependencies.append("TestSupport") }
 
 // Every edit links the programs again, and lld takes a fraction of the default linker's time.
 for target in package.targets where target.type == .executable || target.type == .test {

@@ -32,7 +32,7 @@ refused, except with a value that changes nothing.
 MIN_SHARING_TYPES = 3
 # The schema repeats a key under its other name, and does not say which is the main one.
 ALIASES = {"dead_letter": "fallback_actions", "parameters": "kafka", "alpn": "alpn_protocols"}
-# As JSONSchema.description in Sources/ConfigSchema joins them.
+# As JSONSchema.description in Sources/Config/ConfigSchema joins them.
 DESCRIPTION = re.compile(r"(.*?)(?: Takes (.*?)\.)?( Required\.)?(?: Default: (.*)\.)?")
 
 

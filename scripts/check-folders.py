@@ -42,7 +42,7 @@ LAYERS = {
         "StateOperator",
         "Library",
     ],
-    "Archive": [
+    "Delivery/Archive": [
         "Support",
         "Redaction",
         "Rows",
@@ -57,9 +57,9 @@ LAYERS = {
         "Retention",
         "Query",
     ],
-    "Consensus": ["Interface", "Messages", "Log", "Released", "Core", "Group", "Node"],
-    "RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
-    "Dispatcher": [
+    "Cluster/Consensus": ["Interface", "Messages", "Log", "Released", "Core", "Group", "Node"],
+    "Delivery/RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
+    "Delivery/Dispatcher": [
         "Settings",
         "Messages",
         "Rows",

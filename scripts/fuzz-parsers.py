@@ -20,7 +20,7 @@ FOLDER = ROOT / "Tests/Fuzzing"
 OUT = ROOT / ".build/fuzz"
 FLAGS = ["-O", "-assert-config", "Debug", "-wmo", "-parse-as-library", "-swift-version", "6", "-enforce-exclusivity=checked",
          "-sanitize=address,fuzzer", "-module-cache-path", str(OUT / "cache"), "-I", str(OUT),
-         "-Xcc", f"-fmodule-map-file={ROOT}/Sources/System/CBytes/module.modulemap"]
+         "-Xcc", f"-fmodule-map-file={ROOT}/Sources/Base/System/CBytes/module.modulemap"]
 OURS = ["-package-name", "sluice", "-enable-upcoming-feature", "ExistentialAny", "-enable-upcoming-feature", "InternalImportsByDefault"]
 
 
@@ -45,21 +45,25 @@ def swift_files(folder: str) -> list[Path]:
     return sorted((ROOT / folder).rglob("*.swift"))
 
 
+def module_files(name: str) -> list[Path]:
+    return sorted(ROOT.glob(f"Sources/*/{name}/**/*.swift"))
+
+
 def target(name: str, sources: list[Path], *arguments) -> Path:
     return compile(["-module-name", name.title().replace("-", ""), "-use-ld=lld", *OURS, *arguments], sources, OUT / name)
 
 
 def packets() -> Path:
-    modules = [module(name, swift_files(f"Sources/{name}")) for name in ("Buffers", "Topics", "MQTTCodec")]
+    modules = [module(name, module_files(name)) for name in ("Buffers", "Topics", "MQTTCodec")]
     shared = [ROOT / "Tests/MQTTCodecTests" / name for name in ("PacketChecks.swift", "Support.swift")]
     return target("packets", [FOLDER / "FuzzPackets.swift", *shared], *modules)
 
 
 def proxy_header() -> Path:
     # Of this module the headers need the addresses alone.
-    modules = [module("Buffers", swift_files("Sources/Buffers")),
-               module("ConfigSchema", [ROOT / "Sources/ConfigSchema/Fields/NetworkAddress.swift"])]
-    return target("proxy-header", [FOLDER / "FuzzProxyHeader.swift", *swift_files("Sources/Listeners/Proxy")], *modules)
+    modules = [module("Buffers", swift_files("Sources/Base/Buffers")),
+               module("ConfigSchema", [ROOT / "Sources/Config/ConfigSchema/Fields/NetworkAddress.swift"])]
+    return target("proxy-header", [FOLDER / "FuzzProxyHeader.swift", *swift_files("Sources/MQTT/Listeners/Proxy")], *modules)
 
 
 def websocket() -> Path:
@@ -76,11 +80,11 @@ def websocket() -> Path:
     flags = [*(part for header in headers for part in ("-Xcc", header)), "-I", str(release / "Modules")]
     modules = [module(name, sorted((nio / name).rglob("*.swift")), *flags, "-package-name", "swift_nio", "-suppress-warnings")
                for name in ("NIOHTTP1",)]
-    modules.append(module("Buffers", swift_files("Sources/Buffers")))
+    modules.append(module("Buffers", swift_files("Sources/Base/Buffers")))
     rest = ["NIOCore", "NIOEmbedded", "NIOConcurrencyHelpers", "_NIODataStructures", "_NIOBase64", "Atomics", "_AtomicsShims", "DequeModule",
             "InternalCollectionsUtilities", *maps]
     objects = [path for name in rest for path in sorted((release / f"{name}.build").rglob("*.o"))]
-    sources = [ROOT / "Sources/Listeners/WebSocket" / name
+    sources = [ROOT / "Sources/MQTT/Listeners/WebSocket" / name
                for name in ("UpgradeRequestReader.swift", "WebSocketDecoder.swift", "WebSocketOpcode.swift")]
     return target("websocket", [FOLDER / "FuzzWebSocket.swift", *sources], *flags, *modules, *objects)
 
@@ -90,8 +94,8 @@ def payloads() -> Path:
     folders = ["Text", "Values", "Arithmetic", "Regex", "Protobuf", "BinaryJSON", "JSONSchema", "Sparkplug"]
     sources = [path for name in folders for path in swift_files(f"Sources/RuleEngine/{name}")]
     maps = [part for name in ("CCrypto", "CPCRE2")
-            for part in ("-Xcc", f"-fmodule-map-file={ROOT}/Sources/System/{name}/module.modulemap")]
-    modules = [module(name, swift_files(f"Sources/{name}")) for name in ("Buffers", "Topics")]
+            for part in ("-Xcc", f"-fmodule-map-file={ROOT}/Sources/Base/System/{name}/module.modulemap")]
+    modules = [module(name, module_files(name)) for name in ("Buffers", "Topics")]
     sources += [FOLDER / "FuzzPayloads.swift", FOLDER / "FuzzSchemas.swift"]
     return target("payloads", sources, "-Onone", *maps, *modules)
 
@@ -128,7 +132,7 @@ def main() -> int:
     names = [options.only] if options.only else list(TARGETS)
     # What two of them have in common comes first.
     for name in ("Buffers", "Topics"):
-        module(name, swift_files(f"Sources/{name}"))
+        module(name, module_files(name))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         binaries = dict(zip(names, pool.map(lambda name: TARGETS[name](), names)))
     return 0 if all([run(name, binary, options.seconds / len(names), options.jobs) for name, binary in binaries.items()]) else 1

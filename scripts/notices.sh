@@ -17,7 +17,8 @@ install -D -m 644 LICENSE "$folder/copyright"
 checkouts=$build/../../checkouts
 modules=$(grep -oE '[^/]+\.build/' "$build/sluice.product/Objects.LinkFileList" | sed 's|\.build/$||' | sort -u)
 for module in $modules; do
-    [[ ! -d Sources/$module && ! -d Sources/System/$module ]] || continue
+    [[ ! -d Sources/$module && ! -d Sources/Base/System/$module ]] || continue
+    ! compgen -G "Sources/*/$module" >/dev/null || continue
     source=$(find -H "$checkouts" -mindepth 3 -maxdepth 3 -type d -path "*/Sources/$module" -print -quit)
     [[ -n $source ]] || { echo "notices: no package in $checkouts has the module $module" >&2 && exit 1; }
     package=${source%/Sources/*}

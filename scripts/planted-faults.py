@@ -140,7 +140,7 @@ def measure_coverage(command: list[str]) -> dict[str, dict[tuple[int, int, int, 
     files: dict[str, dict[tuple[int, int, int, int], int]] = {}
     for function in json.loads(export)["data"][0]["functions"]:
         for line, column, last_line, last_column, count, file, *_ in function["regions"]:
-            if name := re.search(rf"Sources/({'|'.join(COVERED_MODULES)})/.*", function["filenames"][file]):
+            if name := re.search(rf"Sources/Cluster/({'|'.join(COVERED_MODULES)})/.*", function["filenames"][file]):
                 regions = files.setdefault(name[0], {})
                 region = (line, column, last_line, last_column)
                 regions[region] = regions.get(region, 0) + count
@@ -170,7 +170,7 @@ def coverage(faults: list[Fault], command: list[str]) -> None:
         for line in dict.fromkeys(unreached(name, regions, faults)):
             print(line)
     for module in COVERED_MODULES:
-        counts = [count for name in files if name.startswith(f"Sources/{module}/") for count in files[name].values()]
+        counts = [count for name in files if name.startswith(f"Sources/Cluster/{module}/") for count in files[name].values()]
         if not any(counts):
             sys.exit(f"No coverage was recorded for {module}.")
         print(f"{module}: the seeds reach {sum(count > 0 for count in counts)} of {len(counts)} code regions")

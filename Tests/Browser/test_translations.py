@@ -24,7 +24,7 @@ def test_translations_have_the_placeholders_of_their_texts():
 
 
 def test_every_reason_of_a_health_verdict_is_in_the_manual_and_has_a_chinese_meaning():
-    source = (ROOT / "Sources/Control/Health/Verdicts/HealthReason.swift").read_text()
+    source = (ROOT / "Sources/Admin/Control/Health/Verdicts/HealthReason.swift").read_text()
     reasons = {text or name for name, text in re.findall(r'^    case (\w+)(?: = "(\w+)")?$', source, re.MULTILINE)}
     assert "no_traffic" in reasons
     assert set(re.findall(r"^  health_(\w+):", (FOLDER / "locales/zh-codes.js").read_text(), re.MULTILINE)) == reasons
@@ -34,7 +34,7 @@ def test_every_reason_of_a_health_verdict_is_in_the_manual_and_has_a_chinese_mea
 
 
 def test_every_mqtt_error_code_and_drop_reason_is_put_into_words():
-    codes = re.findall(r'0x[89A]\w: "(\w+)"', (ROOT / "Sources/MQTTCodec/Values/ReasonCode.swift").read_text())
+    codes = re.findall(r'0x[89A]\w: "(\w+)"', (ROOT / "Sources/MQTT/MQTTCodec/Values/ReasonCode.swift").read_text())
     drops = re.findall(r': "(\w+)"$', (ROOT / "Sources/Broker/Messages/DropReason.swift").read_text(), re.MULTILINE)
     assert "server_busy" in codes and "queue_full" in drops
     known = re.findall(r"^      (\w+): t\(", (FOLDER / "core/vocabulary.js").read_text(), re.MULTILINE)
