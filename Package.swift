@@ -98,9 +98,9 @@ let admin = [
     module(
         "Admin/Management",
         [
-            "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Cryptography", "DashboardAssets",
-            "HTTPClient", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "Sinks", "TLS", "TLSChannel", log,
-            nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
+            "Access", "Archive", "Broker", "Buffers", "Compression", "ConfigSchema", "Control", "Cryptography",
+            "DashboardAssets", "HTTPClient", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "TLS", "TLSChannel",
+            log, nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
             .product(name: "HummingbirdCore", package: "hummingbird"),
         ], unoptimised),
     module(
@@ -115,8 +115,8 @@ let admin = [
     module(
         "Admin/EMQXImport",
         [
-            "Access", "Buffers", "Cluster", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "NodeConfig",
-            "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics", "CZlib",
+            "Access", "Buffers", "Cluster", "Compression", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree",
+            "NodeConfig", "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics",
         ], unoptimised),
     module("Admin/Bench", ["Buffers", "MQTTClient", "MQTTCodec", "TLS", "Topics", nioCore, nioPosix]),
     module("Admin/DashboardAssets", [], plugins: ["EmbedDashboard"]),
@@ -127,8 +127,8 @@ let config = [
     module(
         "Config/RuleFiles",
         [
-            "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine", "Sinks", "TLS",
-            "Topics", "CProtobuf", "CZlib",
+            "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
+            "Sinks", "TLS", "Topics", "CProtobuf", "CZlib",
         ]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
@@ -163,7 +163,7 @@ let mqtt = [
     module("MQTT/Topics", ["Buffers"]),
 ]
 
-let ruleEngine = [module("RuleEngine", ["Buffers", "Topics", "CBytes", "CCrypto", "CJQ", "CPCRE2", "CZlib"])]
+let ruleEngine = [module("RuleEngine", ["Buffers", "Compression", "Topics", "CBytes", "CCrypto", "CJQ", "CPCRE2"])]
 
 let state = [
     module("State/RuleState", ["Buffers", "RowQueue", "RuleEngine", "Storage", log])
@@ -173,9 +173,9 @@ let sinks = [
     module(
         "Sinks",
         [
-            "Archive", "Buffers", "ConfigSchema", "Cryptography", "Dispatcher", "HTTPClient", "MQTTClient", "MQTTCodec",
-            "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "TLS", "Topics", "CKafka", "CLinux", "CZlib",
-            "CZstd", deque, log,
+            "Archive", "Buffers", "Compression", "ConfigSchema", "Cryptography", "Dispatcher", "HTTPClient",
+            "MQTTClient", "MQTTCodec", "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "TLS", "Topics",
+            "CKafka", "CLinux", "CZstd", deque, log,
         ])
 ]
 
@@ -217,6 +217,7 @@ let cluster = [
 ]
 
 let base = [
+    module("Base/Compression", ["Buffers", "CZlib"]),
     module("Base/Storage", ["Buffers", "CCRC32C"]),
     module("Base/TLSChannel", ["Buffers", "TLS", nioCore]),
     module("Base/TLS", ["Buffers", "CSSL"]),
@@ -308,6 +309,7 @@ let testsAndBenchmarks = [
             "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "EMQXImport", "EMQXSyntax", "HTTPClient",
             "JSONTree", "RuleEngine", "RuleFiles", "Sinks",
         ]),
+    tests("CompressionTests", ["Buffers", "Compression"]),
     tests("SessionsTests", ["Buffers", "Sessions", "Storage"]),
     tests("SinksTests", ["Buffers", "Dispatcher", "HTTPClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
     tests("StorageTests", ["Buffers", "Storage", "CCRC32C"]),

@@ -1,6 +1,6 @@
 internal import Buffers
-internal import CZlib
 internal import CZstd
+internal import Compression
 
 /// Compresses one stream, a chunk at a time. Confined to one thread.
 protocol StreamEncoder: AnyObject {
@@ -13,37 +13,21 @@ protocol StreamEncoder: AnyObject {
 }
 
 final class GzipStreamEncoder: StreamEncoder {
-    /// On the heap, because zlib stores its address.
-    private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
+    private let stream: ZlibStream
 
     init() throws(FileError) {
-        stream.initialize(to: z_stream())
-        // 15 bits of window, and 16 for gzip's framing.
-        guard sluice_deflate_init(stream, Z_DEFAULT_COMPRESSION, 15 + 16) == Z_OK else {
+        guard let stream = ZlibStream(.compress, .gzip) else {
             throw FileError(text: "cannot allocate a gzip encoder", number: 0)
         }
-    }
-
-    deinit {
-        deflateEnd(stream)
-        stream.deallocate()
+        self.stream = stream
     }
 
     func encode(
         _ input: Bytes, into output: UnsafeMutableRawBufferPointer, isLast: Bool
     ) throws(FileError) -> (read: Int, written: Int, isFinished: Bool) {
-        stream.pointee.next_in = UnsafeMutablePointer(mutating: input.baseAddress?.assumingMemoryBound(to: UInt8.self))
-        stream.pointee.avail_in = UInt32(input.count)
-        stream.pointee.next_out = output.baseAddress?.assumingMemoryBound(to: UInt8.self)
-        stream.pointee.avail_out = UInt32(output.count)
-        let status = deflate(stream, isLast ? Z_FINISH : Z_NO_FLUSH)
-        guard status == Z_OK || status == Z_STREAM_END else {
-            throw FileError(text: "gzip failed with code \(status)", number: 0)
-        }
-        return (
-            input.count - Int(stream.pointee.avail_in), output.count - Int(stream.pointee.avail_out),
-            status == Z_STREAM_END
-        )
+        let step = stream.process(input, into: output, isLast: isLast)
+        if let code = step.errorCode { throw FileError(text: "gzip failed with code \(code)", number: 0) }
+        return (step.read, step.written, step.isFinished)
     }
 }
 

@@ -1,4 +1,5 @@
 import Buffers
+import Compression
 import Dispatcher
 import HTTPClient
 import RowQueue
@@ -62,7 +63,7 @@ final class WebhookRequest {
     /// Builds the request for ``rows``. Generated headers are added only where no header of that name is configured.
     /// - Throws: if the body cannot be signed.
     func build(
-        _ batch: SinkBatch, _ renderer: WebhookRenderer, _ framing: BatchFraming?, _ gzip: GzipEncoder?
+        _ batch: SinkBatch, _ renderer: WebhookRenderer, _ framing: BatchFraming?, _ gzip: ZlibStream?
     ) throws(SinkFailure) {
         let settings = renderer.settings
         let headers = transfer.headers

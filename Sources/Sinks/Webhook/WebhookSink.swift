@@ -1,4 +1,5 @@
 import Buffers
+import Compression
 import Dispatcher
 import HTTPClient
 import RowQueue
@@ -14,7 +15,7 @@ final class WebhookSink: Sink {
     private let connector: HTTPConnector
     private let framing: BatchFraming?
     private let judge: ResponseJudge
-    private let gzip: GzipEncoder?
+    private let gzip: ZlibStream?
     private var tokens: OAuth2Tokens?
     private lazy var mask = renderer.mask
     private var requests: [WebhookRequest] = []
@@ -35,7 +36,8 @@ final class WebhookSink: Sink {
         connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings)
         judge = ResponseJudge(settings, connector.endpoint)
-        gzip = settings.compresses ? try GzipEncoder() : nil
+        gzip = settings.compresses ? ZlibStream(.compress, .gzip) : nil
+        if settings.compresses, gzip == nil { throw SinkFailure("out of memory for gzip") }
         if case .oauth2(let oauth) = settings.authentication {
             tokens = try OAuth2Tokens(oauth, settings, receiver: renderer.url.address, loop)
         }

@@ -1,4 +1,4 @@
-import CZlib
+import Compression
 import ConfigSchema
 import EMQXSyntax
 
@@ -20,7 +20,7 @@ struct ExportArchive {
     static func isOne(_ file: InputFile) -> Bool { file.bytes.starts(with: [0x1F, 0x8B]) }
 
     init(_ file: InputFile) throws {
-        let stream = try GzipStream(file)
+        let stream = GzipStream(file)
         var found: InputFile?
         for count in 0... {
             let header = try stream.read(Self.blockSize)
@@ -73,22 +73,13 @@ private final class GzipStream {
     private static let chunkSize = 1 << 16
 
     private let file: InputFile
-    /// zlib keeps this address.
-    private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
+    /// Nil if zlib got no memory.
+    private let stream = ZlibStream(.expand, .gzip)
+    private var bytesRead = 0
+    private var bytesWritten = 0
     private var isFinished = false
 
-    init(_ file: InputFile) throws {
-        self.file = file
-        stream.initialize(to: z_stream())
-        guard sluice_inflate_init(stream, 16 + MAX_WBITS) == Z_OK else {
-            throw failure(.inputLimit, "there is not enough memory to expand the archive")
-        }
-    }
-
-    deinit {
-        inflateEnd(stream)
-        stream.deallocate()
-    }
+    init(_ file: InputFile) { self.file = file }
 
     func read(_ count: Int) throws -> [UInt8] {
         let bytes = try expand(count)
@@ -107,25 +98,19 @@ private final class GzipStream {
 
     private func expand(_ count: Int) throws -> [UInt8] {
         guard count > 0, !isFinished else { return [] }
+        guard let stream else { throw failure(.inputLimit, "there is not enough memory to expand the archive") }
         var output = [UInt8](repeating: 0, count: count)
-        let status = file.bytes.withUnsafeBufferPointer { input in
-            output.withUnsafeMutableBufferPointer { output in
-                let consumed = Int(stream.pointee.total_in)
-                stream.pointee.next_in = UnsafeMutablePointer(mutating: input.baseAddress?.advanced(by: consumed))
-                stream.pointee.avail_in = UInt32(input.count - consumed)
-                stream.pointee.next_out = output.baseAddress
-                stream.pointee.avail_out = UInt32(count)
-                return inflate(stream, Z_NO_FLUSH)
-            }
+        let step = file.bytes[bytesRead...].withUnsafeBytes { input in
+            output.withUnsafeMutableBytes { stream.process(input, into: $0) }
         }
-        isFinished = status == Z_STREAM_END
-        guard isFinished || status == Z_OK else {
-            throw failure(.malformedInput, "the archive is damaged or truncated")
-        }
-        guard stream.pointee.total_out <= Self.maxBytes else {
+        bytesRead += step.read
+        bytesWritten += step.written
+        isFinished = step.isFinished
+        guard step.errorCode == nil else { throw failure(.malformedInput, "the archive is damaged or truncated") }
+        guard bytesWritten <= Self.maxBytes else {
             throw failure(.inputLimit, "the archive expands to more than 4 GiB")
         }
-        output.removeLast(Int(stream.pointee.avail_out))
+        output.removeLast(count - step.written)
         return output
     }
 

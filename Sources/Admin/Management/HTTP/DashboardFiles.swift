@@ -1,7 +1,7 @@
+import Compression
 import Cryptography
 import DashboardAssets
 import FoundationEssentials
-import Sinks
 import Synchronization
 
 /// Serves the embedded files of the dashboard and the manual. They hold no data, so they need no credential.
@@ -68,7 +68,7 @@ enum DashboardFiles {
         let suffix = asset.path.components(separatedBy: ".").last ?? ""
         return File(
             contentType: contentTypes[suffix] ?? "application/octet-stream", bytes: bytes,
-            gzipped: GzipEncoder.compressing(bytes),
+            gzipped: ZlibStream.compressed(bytes, as: .gzip),
             tag: "\"\(Data(HashFunction.sha256.hash(bytes).prefix(18)).base64EncodedString())\"")
     }
 

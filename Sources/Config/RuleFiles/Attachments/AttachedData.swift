@@ -1,5 +1,5 @@
 import Buffers
-import CZlib
+import Compression
 package import ConfigSchema
 import JSONTree
 import RowQueue
@@ -53,12 +53,10 @@ package enum AttachedData {
         func failure(_ reason: String) -> [SourceFile] { [part(1, "error: \(JSONValue.string(reason).text)")] }
         let bytes: [UInt8]
         do throws(TextFailure) { bytes = try attachment.read().get() } catch { return failure(error.reason) }
-        var size = compressBound(uLong(bytes.count))
-        var packed = [UInt8](repeating: 0, count: Int(size))
-        guard compress2(&packed, &size, bytes, uLong(bytes.count), 6) == Z_OK else { return failure("zlib failed") }
+        guard let packed = ZlibStream.compressed(bytes, as: .zlib) else { return failure("zlib failed") }
         let head = "size: \(bytes.count), hash: \"\(fingerprint(of: bytes))\""
-        return stride(from: 0, to: Int(size), by: partBytes).enumerated().map { index, start in
-            let data = ByteEncodings.base64(Array(packed[start..<min(start + partBytes, Int(size))]))
+        return stride(from: 0, to: packed.count, by: partBytes).enumerated().map { index, start in
+            let data = ByteEncodings.base64(Array(packed[start..<min(start + partBytes, packed.count)]))
             return part(index + 1, "\(head), data: \"\(data)\"")
         }
     }
@@ -75,10 +73,9 @@ package enum AttachedData {
         func number(_ node: YAMLNode?) -> Int { node?.text.flatMap { Int($0) } ?? 0 }
         let packed = parts.sorted { number($0["part"]) < number($1["part"]) }
             .flatMap { ByteEncodings.decodeBase64(($0["data"]?.text ?? "").utf8) ?? [] }
-        var bytes = [UInt8](repeating: 0, count: min(max(1, number(parts.first?["size"])), FileReading.standardLimit))
-        var size = uLong(bytes.count)
-        guard uncompress(&bytes, &size, packed, uLong(packed.count)) == Z_OK,
-            case let contents = Array(bytes[..<Int(size)]), fingerprint(of: contents) == fingerprint(parts)
+        let limit = min(max(1, number(parts.first?["size"])), FileReading.standardLimit)
+        guard let contents = ZlibStream.expanded(packed, from: .zlib, limit: limit),
+            fingerprint(of: contents) == fingerprint(parts)
         else { throw TextFailure(line: 0, "its copy under \(root(of: kind)) is incomplete or damaged") }
         return contents
     }
