@@ -86,8 +86,8 @@ let commandLine = [
         "Sources/sluice",
         [
             "Access", "Archive", "Bench", "Broker", "Buffers", "Cluster", "ConfigSchema", "Control", "EMQXImport",
-            "EMQXSyntax", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "NodeConfig", "Replication", "RowQueue",
-            "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
+            "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "NodeConfig", "Replication",
+            "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
             .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
@@ -96,11 +96,17 @@ let commandLine = [
 
 let admin = [
     module(
+        "Admin/History",
+        [
+            "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
+            "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks", "Storage", log,
+        ], unoptimised),
+    module(
         "Admin/Management",
         [
             "Access", "Archive", "Broker", "Buffers", "Compression", "ConfigSchema", "Control", "Cryptography",
-            "DashboardAssets", "HTTPClient", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "TLS", "TLSChannel",
-            log, nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
+            "DashboardAssets", "HTTPClient", "History", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "TLS",
+            "TLSChannel", log, nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
             .product(name: "HummingbirdCore", package: "hummingbird"),
         ], unoptimised),
     module(
@@ -279,7 +285,8 @@ let testsAndBenchmarks = [
         "Tests/Simulation",
         [
             "Access", "Broker", "Buffers", "Cluster", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher",
-            "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "Storage", "CFibers", log,
+            "History", "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "Storage",
+            "CFibers", log,
         ], exclude: ["known-failures.txt", "planted-faults.toml"]),
     // A simulated network for the real mesh.
     helper("Tests/ClusterSimulation", ["Buffers", "Cluster", nioCore]),
@@ -290,8 +297,8 @@ let testsAndBenchmarks = [
     tests(
         "BrokerTests",
         [
-            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Consensus", "Control", "JSONTree",
-            "Listeners", "MQTTCodec", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS", log,
+            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Consensus", "Control", "History",
+            "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS", log,
         ]),
     tests("BuffersTests", ["Buffers"]),
     tests(

@@ -5,6 +5,7 @@ import ConfigSchema
 import Control
 import FoundationEssentials
 import Glibc
+import History
 import Logging
 import Management
 import NodeConfig
@@ -83,7 +84,7 @@ struct RunningNode {
         ruleOptions.directoryAge = DataDirectoryAge(isNew: directory.isNew, createdAt: directory.createdAt)
         assembly = try NodeAssembly(
             configuration, file: file, environment: .process(), node: node, access: access, cluster: cluster,
-            ruleOptions: ruleOptions, terminate: { kill(getpid(), SIGTERM) }, logger: logger)
+            ruleOptions: ruleOptions, history: NodeHistory.self, terminate: { kill(getpid(), SIGTERM) }, logger: logger)
         let plane = assembly.plane
         server = ManagementServer(plane, configuration, logger: logger)
         watcher =
@@ -126,7 +127,7 @@ struct RunningNode {
             // Before other nodes are waited for: who has just started this one may have something to say.
             try assembly.startControl()
             running += [
-                { [plane] in plane.stopArchives(handingOverUntil: nil) }, plane.stop, server.stopSocket,
+                { [plane] in plane.history.stopArchives(handingOverUntil: nil) }, plane.stop, server.stopSocket,
                 server.stopListeners,
             ]
             try server.startSocket()

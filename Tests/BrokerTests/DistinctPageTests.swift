@@ -1,6 +1,7 @@
 import Archive
 import Control
 import Foundation
+import History
 import Testing
 
 /// Pages of a distinct query on a node whose first response takes longer than a page's time budget.

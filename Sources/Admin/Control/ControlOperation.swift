@@ -10,7 +10,7 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     /// How long another node waits for it. A list should not wait long for a frozen node; changes may take a while.
     private(set) var peerTimeout: Duration
     private var isRedacted = true
-    let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
+    package let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
 
     private init(
         name: String, permission: Permission, audit: (@Sendable (Request) -> String)?, peerTimeout: Duration,
@@ -24,14 +24,14 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     }
 
     /// An operation that changes nothing.
-    static func query(
+    package static func query(
         _ name: String, _ permission: Permission = .read,
         _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
     ) -> Self {
         Self(name: name, permission: permission, audit: nil, peerTimeout: .seconds(4), body: body)
     }
 
-    static func change(
+    package static func change(
         _ name: String, _ permission: Permission = .administer,
         audit: @escaping @Sendable (Request) -> String = { _ in "" },
         _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
@@ -40,11 +40,11 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     }
 
     /// For a query that may read from the disk for a long time.
-    var slow: Self { with(peerTimeout: Self.longTimeout) }
+    package var slow: Self { with(peerTimeout: Self.longTimeout) }
 
     /// For a query that returns nothing of the configuration or the rules. Viewers get its response unchanged, since a
     /// client id or a topic may look like a URL.
-    var unredacted: Self {
+    package var unredacted: Self {
         var operation = self
         operation.isRedacted = false
         return operation
@@ -60,7 +60,7 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
         }
     }
 
-    func with(peerTimeout: Duration) -> Self {
+    package func with(peerTimeout: Duration) -> Self {
         var operation = self
         operation.peerTimeout = peerTimeout
         return operation
@@ -95,20 +95,19 @@ package protocol AnyControlOperation: Sendable {
     func gather(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8]
 }
 
+/// The operations of this module. ``HistoryService/operations`` has the others.
 package enum ControlOperations {
     package static let all: [any AnyControlOperation] = [
         NodeOperations.all, AlarmOperations.all, ClientOperations.all, MessageOperations.all, RuleOperations.all,
         RuleObjectOperations.all, SinkOperations.all, SourceOperations.all, DeadLetterOperations.all,
         AccessOperations.all,
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
-        MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
-        SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
+        MetricOperations.all, OverviewOperations.all,
+        SessionLogOperations.all, ChainOperations.all,
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
         ForgetKeyOperations.all, PayloadOperations.all, DoctorOperations.all,
         LoginCheck.all, DelayedOperations.all, RetainedPreviews.all,
     ].flatMap { $0 }
-
-    static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
 }
 
 package struct Empty: ControlMessage {
@@ -129,6 +128,10 @@ package struct Done: ControlMessage {
     package var result = "ok"
     /// Why the change has no effect yet.
     package var note: String?
+
+    package init(note: String? = nil) {
+        self.note = note
+    }
 }
 
 /// An optional that is written as `null` instead of being left out.

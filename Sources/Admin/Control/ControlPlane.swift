@@ -1,37 +1,33 @@
-import Archive
 package import Broker
-import Cluster
-import Logging
+package import Cluster
+package import Logging
 import NodeConfig
-import RuleEngine
+package import RuleEngine
 import RuleFiles
 import Synchronization
 
 /// Runs operations on this node, and on the other members. Every call blocks, so none is for a shard or an event loop.
 package final class ControlPlane: Sendable {
-    let node: BrokerNode
+    package let node: BrokerNode
     package let authenticator: APIAuthenticator
-    let rules: RuleDeployment
+    package let rules: RuleDeployment
     let access: AccessDeployment
     let settings: SettingsDeployment
     let evacuation: Evacuation
     /// Nil on a standalone node.
-    let cluster: ClusterNode?
+    package let cluster: ClusterNode?
     let discovery: ClusterDiscovery?
     let monitor: MetricSampler
     let outcomes: OutcomeHistory
     let subscribers: SubscriberCensus
     let audit: AuditLog
-    let archive: LocalArchive
-    /// Nil on a standalone node, and on one without threads.
-    let archiveCopier: ArchiveCopier?
+    package let history: any HistoryService
     let baselines = MetricBaselines()
-    let jobs: JobTable
     let listenerGate: ListenerGate
     /// Asks the process to stop, as SIGTERM does.
     let terminate: @Sendable () -> Void
     let dataDirectory: String
-    let logger: Logger
+    package let logger: Logger
     private let peers: PeerOperations?
     private let reloaders = Mutex<[@Sendable () -> [String]]>([])
     /// An absolute path; nil if the node has none.
@@ -41,7 +37,8 @@ package final class ControlPlane: Sendable {
     init(
         _ configuration: BrokerConfiguration, file: String?, node: BrokerNode, rules: RuleDeployment,
         access: AccessDeployment, settings: SettingsDeployment, evacuation: Evacuation, cluster: ClusterNode?,
-        discovery: ClusterDiscovery?, terminate: @escaping @Sendable () -> Void, logger: Logger
+        discovery: ClusterDiscovery?, history: any HistoryService.Type, terminate: @escaping @Sendable () -> Void,
+        logger: Logger
     ) throws(ControlError) {
         self.node = node
         self.rules = rules
@@ -55,7 +52,6 @@ package final class ControlPlane: Sendable {
         configurationFile = file
         listenerGate = ListenerGate(runtime: node.runtime)
         dataDirectory = configuration.node.dataDirectory
-        jobs = JobTable(ReplayStore(dataDirectory: dataDirectory, files: node.files))
         audit = AuditLog(
             dataDirectory: configuration.node.dataDirectory, node: node.name, files: node.files, time: node.runtime,
             logger: logger)
@@ -64,25 +60,16 @@ package final class ControlPlane: Sendable {
         self.outcomes = outcomes
         subscribers = SubscriberCensus(node: node)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
-        let archive = LocalArchive(node: node.name, rules: rules.active, coverage: rules.coverage) {
-            rules.definitions.resources
-        }
-        self.archive = archive
-        archiveCopier = (node.hasThreads ? cluster : nil).map {
-            ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger)
-        }
-        if cluster == nil { archive.store.origins = .init() }
+        self.history = history.init(
+            node: node, rules: rules, cluster: cluster, dataDirectory: configuration.node.dataDirectory, logger: logger)
         peers = cluster.map(PeerOperations.init)
     }
 
     /// Call it once the broker has started.
     package func start() throws(ControlError) {
-        try archiveCopier?.start()
+        try history.start(self)
         try rules.coverage.start()
-        if node.hasThreads {
-            monitor.start()
-            jobs.load(self)
-        }
+        if node.hasThreads { monitor.start() }
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)
@@ -92,21 +79,8 @@ package final class ControlPlane: Sendable {
     package func stop() {
         monitor.stop()
         listenerGate.stop()
-        archive.beginStop()
-        jobs.stop()
-        peers?.stop()
-        archive.stop()
+        history.stop { peers?.stop() }
         rules.coverage.stop()
-    }
-
-    /// Whether an archive sends its files to a bucket.
-    package var uploadsArchives: Bool { !archive.uploadTargets.isEmpty }
-
-    /// Gives the last archived rows to another core and to the buckets, and ends copying. Follows ``stop()``.
-    /// - Parameter deadline: nil to hand over nothing.
-    package func stopArchives(handingOverUntil deadline: ContinuousClock.Instant?) {
-        if let deadline, cluster != nil || uploadsArchives { ArchiveHandover(plane: self).beforeStop(until: deadline) }
-        archiveCopier?.stop()
     }
 
     package var nodeName: String { node.name }
@@ -124,7 +98,7 @@ package final class ControlPlane: Sendable {
     }
 
     /// The tables, schemas and formats of the active rules. A caller who may not see payloads gets none of them.
-    func resources(for caller: Caller) -> RuleResources {
+    package func resources(for caller: Caller) -> RuleResources {
         caller.seesPayloads ? rules.definitions.resources : RuleResources()
     }
 

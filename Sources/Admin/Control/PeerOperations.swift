@@ -19,9 +19,11 @@ struct PeerOperations: Sendable {
     }
 
     func serve(_ plane: ControlPlane) {
+        let all = ControlOperations.all + type(of: plane.history).operations
+        let operations = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
         channel.serve { [weak plane, workers] request, reply in
             guard let plane else { return reply(.failure(.refused("the node is stopping"))) }
-            do throws(ControlError) { try workers.submit { reply(Self.answer(request, plane)) } } catch {
+            do throws(ControlError) { try workers.submit { reply(Self.answer(request, operations, plane)) } } catch {
                 reply(.failure(.refused(error.message)))
             }
         }
@@ -49,12 +51,14 @@ struct PeerOperations: Sendable {
     /// What a node of any release answers to an operation that it does not have.
     static func refusal(ofUnknown operation: String) -> String { "it runs a version without \(operation)" }
 
-    private static func answer(_ request: [UInt8], _ plane: ControlPlane) -> Result<[UInt8], MeshError> {
+    private static func answer(
+        _ request: [UInt8], _ operations: [String: any AnyControlOperation], _ plane: ControlPlane
+    ) -> Result<[UInt8], MeshError> {
         let parts = request.split(separator: 0x0A, maxSplits: 1)
         guard parts.count == 2 else { return .failure(.refused("the request is malformed")) }
         do throws(ControlError) {
             let header = try ControlJSON.decode(Header.self, from: Array(parts[0]))
-            guard let operation = ControlOperations.byName[header.operation] else {
+            guard let operation = operations[header.operation] else {
                 return .failure(.refused(refusal(ofUnknown: header.operation)))
             }
             return .success([1] + (try operation.run(json: Array(parts[1]), on: plane, node: nil, as: header.caller)))

@@ -1,4 +1,5 @@
 package import Archive
+package import Control
 package import RuleEngine
 import Sinks
 

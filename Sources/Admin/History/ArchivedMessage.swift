@@ -1,4 +1,5 @@
 import Broker
+import Control
 import FoundationEssentials
 import JSONTree
 import MQTTCodec

@@ -2,6 +2,7 @@ import Access
 import Archive
 import ArgumentParser
 import Control
+import History
 import JSONTree
 
 struct ArchiveCommands: ParsableCommand {

@@ -5,6 +5,7 @@ import ConfigSchema
 import Control
 import FoundationEssentials
 import Glibc
+import History
 import Management
 import RuleEngine
 

@@ -2,6 +2,7 @@ import Archive
 import ArgumentParser
 import Buffers
 import Control
+import History
 
 /// Runs a query page by page. Progress, problems and the summary go to standard error.
 struct ArchivePager {

@@ -2,6 +2,7 @@ import Access
 import ArgumentParser
 import Buffers
 import Control
+import History
 
 struct ArchiveReplay: NodeCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Control
+import History
 
 struct ArchiveReplays: NodeCommand {
     static let configuration = CommandConfiguration(

@@ -1,4 +1,5 @@
 import Control
+import History
 import Management
 
 /// Fetches a query's pages from a node.

@@ -4,6 +4,7 @@ import Buffers
 import Control
 import FoundationEssentials
 import Glibc
+import History
 import JSONTree
 import RuleFiles
 

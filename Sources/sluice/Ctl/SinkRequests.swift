@@ -2,6 +2,7 @@ import Access
 import Archive
 import ArgumentParser
 import Control
+import History
 import RowQueue
 
 struct SinkRequests: NodeCommand {

@@ -5,6 +5,7 @@ import ClusterSimulation
 import ConfigSchema
 import Control
 import Dispatcher
+import History
 import Logging
 import NodeConfig
 import Storage
@@ -131,7 +132,8 @@ final class NodeProcess: @unchecked Sendable {
         ruleOptions.sinks.adapt = SimulatedSink.adapter(on: node)
         return try NodeAssembly(
             configuration, file: Self.configurationFile, environment: environment, node: broker, access: access,
-            cluster: cluster, ruleOptions: ruleOptions, terminate: { self.terminate(exit: self.node.exited) },
+            cluster: cluster, ruleOptions: ruleOptions, history: NodeHistory.self,
+            terminate: { self.terminate(exit: self.node.exited) },
             logger: logger)
     }
 

@@ -1,4 +1,5 @@
 import Control
+import History
 import JSONTree
 
 /// A scenario's steps for the operator's commands. A failed command has the result `error` and `code`.
@@ -118,7 +119,7 @@ final class CommandSteps {
     }
 
     private func run(_ name: String, _ request: String, on node: SimulatedNode) throws(Violation) -> JSONValue {
-        guard let operation = ControlOperations.all.first(where: { $0.name == name }) else {
+        guard let operation = (ControlOperations.all + NodeHistory.operations).first(where: { $0.name == name }) else {
             throw world.scriptError("no operation \(name)")
         }
         let result = node.perform { plane in

@@ -30,7 +30,7 @@ package struct NodeAssembly: Sendable {
     package init(
         _ configuration: BrokerConfiguration, file: String?, environment: Environment, node: BrokerNode,
         access control: AccessControl, cluster: RunningCluster?, ruleOptions: RuleDeployment.Options,
-        terminate: @escaping @Sendable () -> Void, logger: Logger
+        history: any HistoryService.Type, terminate: @escaping @Sendable () -> Void, logger: Logger
     ) throws(ControlError) {
         let member = cluster?.node
         let rules = try RuleDeployment(
@@ -54,7 +54,8 @@ package struct NodeAssembly: Sendable {
             undelivered: { rules.active.undelivered.inMemory }, logger: logger)
         plane = try ControlPlane(
             configuration, file: file, node: node, rules: rules, access: access, settings: settings,
-            evacuation: evacuation, cluster: member, discovery: cluster?.discovery, terminate: terminate, logger: logger
+            evacuation: evacuation, cluster: member, discovery: cluster?.discovery, history: history,
+            terminate: terminate, logger: logger
         )
         (self.node, self.cluster, self.rules, self.access, self.settings) = (node, cluster, rules, access, settings)
         drainTimeout = configuration.drainTimeout
@@ -86,22 +87,22 @@ package struct NodeAssembly: Sendable {
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster?.leaderTimeout ?? 60_000)
         cluster?.awaitCatchUp(of: node)
-        plane.jobs.resumeInterrupted(plane)
+        plane.history.resumeReplays(plane)
     }
 
     /// Hands over the clients and their data, and leaves the links. The caller then stops the broker.
     /// - Parameter stopCommands: ends the sources of commands, and waits for those that run.
     package func stop(stopCommands: () -> Void) {
         // Before the subscribers of replays are disconnected.
-        plane.jobs.interrupt()
+        plane.history.interruptReplays()
         evacuation.handOver(until: node.runtime.now + Int64(drainTimeout / .milliseconds(1)))
         evacuation.stop()
         cluster?.node.endWaiting()
         stopCommands()
         plane.stop()
-        if cluster != nil || plane.uploadsArchives { node.closeClients() }
+        if cluster != nil || plane.history.uploadsArchives { node.closeClients() }
         // A node that does not wait for its clients still hands over the rows of its last second.
-        plane.stopArchives(handingOverUntil: .now + max(drainTimeout, .seconds(5)))
+        plane.history.stopArchives(handingOverUntil: .now + max(drainTimeout, .seconds(5)))
         cluster?.node.leaveUntilNextStart()
         cluster?.stop()
         access.stop()

@@ -34,7 +34,7 @@ extension DoctorFacts {
         let (active, control) = (plane.settings.active, plane.access.access)
         let (definitions, sinks) = (plane.rules.definitions, plane.rules.active.sinkStatuses)
         // A failure is reported as unknown disk use and unknown copies.
-        let archiveFiles = try? plane.archive.store.files().map(\.entry)
+        let archiveFiles = try? plane.history.store.files().map(\.entry)
         let survey = InstallationSurvey(
             configuration: active, file: plane.configurationFile, rules: definitions, access: AccessSurvey(control),
             archiveFiles: archiveFiles, bufferedBytes: Dictionary(sinks.map { ($0.id, $0.bufferedBytes) }) { $0 + $1 },

@@ -34,7 +34,7 @@ struct ClusterLeave {
         let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
         var notes: [String] = []
         var hasCopiedArchives = false
-        defer { plane.archiveCopier?.endHandover() }
+        defer { plane.history.endHandover() }
         do throws(MetaFailure) {
             let isMember = cluster.hasOthers && cluster.exclusion == nil && cluster.identity.joining.isEmpty
             defer { if isMember { cluster.endLeave() } }
@@ -99,16 +99,16 @@ struct ClusterLeave {
         // A node that keeps its clients and runs on writes more rows, and delivers them itself.
         guard stops || !isImmediate else { return false }
         _ = try perform(handover.deliverLocalRows)
-        return plane.archiveCopier?.hasOtherCore == true ? try perform(handover.copyArchives) : false
+        return plane.history.hasOtherCore ? try perform(handover.copyArchives) : false
     }
 
     private var archiveNotes: [String] {
         do {
-            let bytes = try plane.archive.store.own.files().reduce(0) { $0 + $1.entry.bytes }
+            let bytes = try plane.history.store.own.files().reduce(0) { $0 + $1.entry.bytes }
             return bytes == 0
                 ? []
                 : [
-                    "its archive of \(bytes) bytes stays on this node: sluice archive query --dir \(plane.archive.store.own.root)"
+                    "its archive of \(bytes) bytes stays on this node: sluice archive query --dir \(plane.history.store.own.root)"
                 ]
         } catch { return ["its archive stays on this node and cannot be read: \(error)"] }
     }

@@ -61,7 +61,7 @@ struct DataHandover {
     }
 
     func copyArchives() throws(MetaFailure) {
-        guard let left = ArchiveHandover(plane: plane).beforeLeaving(until: .now + .milliseconds(Self.timeout)) else {
+        guard let left = plane.history.handOverBeforeLeaving(until: .now + .milliseconds(Self.timeout)) else {
             throw refusal(
                 "has rows that its archive has not written yet",
                 next: "try again later; if it persists, see sluice ctl actions list")

@@ -1,7 +1,7 @@
 import Buffers
 package import JSONTree
 import RuleEngine
-import RuleFiles
+package import RuleFiles
 
 /// Checks and evaluates a statement without installing it.
 package enum SQLOperations {
@@ -68,7 +68,7 @@ package enum SQLOperations {
         }
     }
 
-    static func compileValid(_ sql: String, _ rules: RuleDeployment) throws(ControlError) -> TriedRule {
+    package static func compileValid(_ sql: String, _ rules: RuleDeployment) throws(ControlError) -> TriedRule {
         let (compiled, findings) = try compile(sql, rules)
         guard let compiled else {
             throw ControlError(.rejected, findings.filter(\.isError).map(\.picture).joined(separator: "\n"))

@@ -1,9 +1,9 @@
-import Broker
+package import Broker
 import RowQueue
 import RuleFiles
 
 /// Finds sinks by what users call them: `type:name`, a name, an inline action's `name`, a short form's name, or a rule's id.
-enum SinkNames {
+package enum SinkNames {
     /// - Returns: several for a rule with several sinks, or for a name that several have.
     static func find(_ name: String, among sinks: [SinkDescription]) -> [SinkDescription] {
         let tests: [(SinkDescription) -> Bool] =
@@ -15,7 +15,7 @@ enum SinkNames {
     }
 
     /// - Throws: unless the name stands for exactly one.
-    static func one(_ name: String, among sinks: [SinkDescription]) throws(ControlError) -> SinkDescription {
+    package static func one(_ name: String, among sinks: [SinkDescription]) throws(ControlError) -> SinkDescription {
         let found = find(name, among: sinks)
         guard let first = found.first else { throw notFound(name, among: sinks.map(\.id)) }
         guard found.count == 1 || candidates(for: name).contains(first.name) else {

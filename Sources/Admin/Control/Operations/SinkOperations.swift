@@ -1,5 +1,5 @@
 import Broker
-import Dispatcher
+package import Dispatcher
 import RowQueue
 import RuleFiles
 
@@ -239,7 +239,7 @@ package enum SinkOperations {
     }
 
     /// Also of a removed sink that is still delivering.
-    static func status(_ name: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
+    package static func status(_ name: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
         let named = plane.rules.active.runtime.sinks.filter { $0.id == name }
         if let found = named.first(where: { !$0.queue.isRemoved }) ?? named.first { return found.status() }
         if let queue = disabledQueue(name, plane), queue.clusterRows > 0 { return SinkStatus(disabled: queue) }

@@ -1,4 +1,4 @@
-import Dispatcher
+package import Dispatcher
 import FoundationEssentials
 import RowQueue
 
@@ -124,7 +124,7 @@ extension AttemptRecord {
         requestTruncated = shown?.isTruncated ?? false
     }
 
-    init(_ attempt: DeliveryAttempt, _ caller: Caller) {
+    package init(_ attempt: DeliveryAttempt, _ caller: Caller) {
         let outcome =
             switch attempt.verdict {
             case .delivered: "delivered"

@@ -1,7 +1,7 @@
 import Archive
 import Broker
 import Buffers
-import RuleEngine
+package import RuleEngine
 
 /// A payload of a typed topic, for people. It accompanies the unchanged bytes, and has either `json` or `error`.
 package struct DecodedPayload: ControlMessage {
@@ -39,12 +39,15 @@ package final class PayloadViewer {
     private var totalBytes = 0
 
     /// Nil if no topic has a binary format.
-    init?(_ payloads: PayloadCatalog, births: CurrentBirths? = nil) {
+    init?(_ payloads: PayloadCatalog, births: CurrentBirths?) {
         guard let stored = StoredFormats(payloads) else { return nil }
         self.births = births
         self.payloads = payloads
         self.stored = stored
     }
+
+    /// For stored rows, which need no Sparkplug births.
+    package convenience init?(_ payloads: PayloadCatalog) { self.init(payloads, births: nil) }
 
     /// For a live or retained message. Nil unless its topic has a binary format.
     package func decoded(_ payload: [UInt8], topic: String, receivedAt: Int64) -> DecodedPayload? {
@@ -58,7 +61,7 @@ package final class PayloadViewer {
     }
 
     /// For a row that a query has found. Nil unless it has the payload of a topic with a binary format.
-    func decoded(row json: String) -> DecodedPayload? {
+    package func decoded(row json: String) -> DecodedPayload? {
         var json = json
         guard let row = json.withUTF8({ ArchiveRow(match: Bytes($0), in: line) }),
             let declaration = stored.declaration(of: row), let payload = row.originalPayload
@@ -69,7 +72,7 @@ package final class PayloadViewer {
     }
 
     /// The row with the member `payload_decoded`, if it has one.
-    func adding(toRow json: String) throws(ControlError) -> String {
+    package func adding(toRow json: String) throws(ControlError) -> String {
         guard let decoded = decoded(row: json) else { return json }
         let member = String(decoding: try ControlJSON.encode(decoded), as: UTF8.self)
         return json.dropLast() + #","payload_decoded":\#(member)}"#

@@ -1,4 +1,4 @@
-import Archive
+package import Archive
 import Broker
 import Buffers
 import Dispatcher
@@ -23,7 +23,7 @@ package struct DataDirectoryAge: Sendable {
 
 /// Keeps this node's coverage records up to date with its rules and its archives' queues. A thread reviews them every
 /// second. Any thread. [ADR-0052]
-final class CoverageKeeper: Sendable {
+package final class CoverageKeeper: Sendable {
     private struct State {
         var isLoaded = false
         var isStopped = false
@@ -60,7 +60,7 @@ final class CoverageKeeper: Sendable {
         startedAt = node.runtime.read().wall
     }
 
-    var hasBrokenRules: Bool { state.withLock { $0.hasBrokenRules } }
+    package var hasBrokenRules: Bool { state.withLock { $0.hasBrokenRules } }
     private var book: CoverageBook { rules.environment.coverage }
     private var now: Int64 { node.runtime.read().wall }
 
@@ -150,7 +150,7 @@ final class CoverageKeeper: Sendable {
     }
 
     /// The rows that the archive has yet to write; nil if there are none. It has a `detail` if they are not being written.
-    func backlog(of record: CoverageRecord) -> CoverageGap? {
+    package func backlog(of record: CoverageRecord) -> CoverageGap? {
         let sinks = rules.runtime.sinks.filter { record.actions.contains($0.id) }
         let statuses = sinks.map { $0.status() }
         let idle = queues(of: record).filter { queue in !queue.isRemoved && !sinks.contains { $0.queue === queue } }

@@ -4,7 +4,7 @@ package import ConfigSchema
 import FoundationEssentials
 package import Logging
 package import NodeConfig
-import RuleFiles
+package import RuleFiles
 
 /// Decides which rules a node runs: those in its files, and those that were applied or made through the API.
 /// A rule set is checked, tested and activated as a whole or not at all.
@@ -76,7 +76,7 @@ package final class RuleDeployment: Sendable {
 
     package var active: ActiveRules { installer.active }
 
-    var coverage: CoverageKeeper { installer.coverage }
+    package var coverage: CoverageKeeper { installer.coverage }
 
     /// See ``ActiveRules/drain(until:)``. It also records that the archives have stopped in order.
     package func drain(until deadline: ContinuousClock.Instant) -> [(name: String, lost: Int)] {
@@ -85,7 +85,7 @@ package final class RuleDeployment: Sendable {
     }
 
     /// The active rules and actions as they were compiled.
-    var definitions: RuleSetDefinition { installer.definitions }
+    package var definitions: RuleSetDefinition { installer.definitions }
 
     /// From here on, activates whatever the cluster commits.
     package func followCluster() { source.follow() }

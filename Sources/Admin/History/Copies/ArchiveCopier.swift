@@ -2,6 +2,7 @@ import Archive
 import Broker
 import Buffers
 import Cluster
+import Control
 import Logging
 import Sinks
 import Synchronization

@@ -1,5 +1,6 @@
 import Archive
 import Buffers
+import Control
 import Logging
 import Synchronization
 

@@ -1,6 +1,7 @@
 import Archive
 import Buffers
 import ConfigSchema
+import Control
 import Sinks
 
 /// What the nodes and the buckets have for one query, and what an answer from that lacks. [ADR-0038]

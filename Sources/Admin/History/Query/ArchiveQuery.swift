@@ -1,5 +1,6 @@
 package import Archive
 import Buffers
+package import Control
 package import RuleEngine
 
 /// A search of the archive. All conditions must hold.

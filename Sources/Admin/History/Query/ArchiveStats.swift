@@ -1,6 +1,7 @@
 package import Archive
 import Buffers
 import ConfigSchema
+package import Control
 package import JSONTree
 package import RuleEngine
 

@@ -1,4 +1,5 @@
 package import Archive
+package import Control
 import RuleFiles
 
 /// Evaluates a statement for the newest archived events of all nodes. Nothing is stored or sent.

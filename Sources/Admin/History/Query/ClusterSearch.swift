@@ -1,5 +1,6 @@
 package import Archive
 import ConfigSchema
+import Control
 
 /// What several nodes have found for one request.
 package struct ArchivePages {

@@ -1,4 +1,5 @@
 import Archive
+import Control
 
 /// Pages that have each event once, however many archives record it.
 ///

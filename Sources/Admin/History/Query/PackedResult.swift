@@ -1,4 +1,5 @@
 import Archive
+import Control
 
 /// An ``ArchiveResult`` for the command line. As JSON strings, rows cost more to escape and unescape than to find.
 package struct PackedResult: ControlMessage {

@@ -1,5 +1,6 @@
 import Archive
 import Broker
+package import Control
 import Dispatcher
 import RuleEngine
 import Sinks

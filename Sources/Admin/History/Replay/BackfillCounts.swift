@@ -1,3 +1,5 @@
+import Control
+
 /// What has come of a replay into a stateful rule.
 package struct BackfillCounts: ControlMessage {
     /// Results that were given to the rule's actions, or would be.

@@ -1,4 +1,5 @@
 import Buffers
+import Control
 import Glibc
 import RowQueue
 import Storage

@@ -1,3 +1,5 @@
+import Control
+
 /// The time for which a backfill has all messages. Milliseconds since 1970.
 struct BackfillPeriod: ControlMessage {
     /// A time of which the archive may lack rows.

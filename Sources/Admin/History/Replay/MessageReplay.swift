@@ -1,4 +1,5 @@
 import Archive
+import Control
 import Glibc
 
 /// Gives archived messages to a topic, an action or a rule without state, at the wanted pace.

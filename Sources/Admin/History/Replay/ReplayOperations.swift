@@ -1,3 +1,5 @@
+package import Control
+
 /// Replays the published messages that a query finds to exactly one target.
 package struct ReplayRequest: ControlMessage {
     package var query: ArchiveQuery

@@ -1,4 +1,5 @@
 import Archive
+import Control
 import RuleFiles
 
 /// All that a replay needs to continue. It is stored as JSON, so members can only be added. [ADR-0053]

@@ -1,4 +1,5 @@
 import Archive
+import Control
 
 /// Reads the rows of a period from all nodes in the order of their times, each event once.
 struct ReplayReader {

@@ -1,3 +1,4 @@
+import Control
 import Storage
 
 /// The folder `replays` of a node: `<id>.json` is a ``ReplayProgress``, and `<id>.<generation>.state` a ``BackfillFile``.

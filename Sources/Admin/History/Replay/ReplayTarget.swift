@@ -2,6 +2,7 @@ import Archive
 import Broker
 import Buffers
 import ConfigSchema
+import Control
 import Dispatcher
 import MQTTCodec
 import RuleEngine

@@ -1,4 +1,5 @@
 import Broker
+import Control
 
 /// Keeps a replay that publishes from filling its subscribers' queues on any node, and counts what they drop nevertheless.
 /// Confined to the replay's thread.

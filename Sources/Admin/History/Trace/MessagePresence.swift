@@ -1,4 +1,5 @@
 import Broker
+import Control
 
 /// One node's facts about a message and its topic, for the node that puts the trace together. Times are milliseconds since 1970.
 struct MessagePresence: ControlMessage {

@@ -1,4 +1,5 @@
 package import Archive
+package import Control
 
 /// What happened to one message, from the archive and from the queues of all nodes.
 package struct MessageTrace: ControlMessage {

@@ -1,5 +1,6 @@
 import Broker
 import Buffers
+import Control
 import Dispatcher
 import RowQueue
 import Sinks

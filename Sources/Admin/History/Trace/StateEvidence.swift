@@ -1,4 +1,5 @@
 import Broker
+import Control
 import Dispatcher
 import RuleEngine
 import RuleState

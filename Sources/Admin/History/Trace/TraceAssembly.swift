@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import Buffers
+import Control
 import Dispatcher
 import RowQueue
 

@@ -1,4 +1,5 @@
 import Archive
+import Control
 
 /// What the archives were recording at the time of a traced message. [ADR-0052]
 struct TraceCoverage {

@@ -1,5 +1,6 @@
 import Archive
 import ConfigSchema
+package import Control
 import JSONTree
 
 package enum TraceOperations {

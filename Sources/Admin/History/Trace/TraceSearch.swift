@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import Buffers
+import Control
 import RuleEngine
 
 /// Reads a message's rows and records from the archives of all nodes, and notes in its trace what may be missing. Blocks.

@@ -1,5 +1,6 @@
 import Archive
 import Control
+import History
 import JSONTree
 
 /// The archive, traces and replays.

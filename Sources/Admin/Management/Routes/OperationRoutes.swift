@@ -1,8 +1,9 @@
 import Control
+import History
 
 /// Every operation under its own name, with its request and response as they are. The command line uses these.
 enum OperationRoutes {
-    static let all = ControlOperations.all.map { operation in
+    static let all = (ControlOperations.all + NodeHistory.operations).map { operation in
         var route = Route.raw(
             .post, "/operations/\(operation.name)", "Run \(operation.name)", operation.permission,
             query: ["nodes", "node"]

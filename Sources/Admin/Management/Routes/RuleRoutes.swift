@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import Control
+import History
 import JSONTree
 import RuleFiles
 
