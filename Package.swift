@@ -85,9 +85,9 @@ let commandLine = [
     program(
         "Sources/sluice",
         [
-            "Access", "Archive", "Bench", "Broker", "Buffers", "Cluster", "ConfigSchema", "Control", "EMQXImport",
-            "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "NodeConfig", "Replication",
-            "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
+            "Access", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control", "EMQXImport", "EMQXSyntax",
+            "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership", "Mesh", "NodeConfig",
+            "Replication", "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
             .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
@@ -98,8 +98,8 @@ let admin = [
     module(
         "Admin/History",
         [
-            "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks", "Storage", log,
+            "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
+            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks", "Storage", log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -112,17 +112,17 @@ let admin = [
     module(
         "Admin/Control",
         [
-            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
-            "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks",
-            "Storage", "TLS", "Topics", "CLinux", deque, log,
+            "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
+            "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
+            "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
         ], unoptimised),
     module(
         "Admin/Setup", ["Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"], unoptimised),
     module(
         "Admin/EMQXImport",
         [
-            "Access", "Buffers", "Cluster", "Compression", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree",
-            "NodeConfig", "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics",
+            "Access", "Buffers", "Compression", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "Membership",
+            "Mesh", "NodeConfig", "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics",
         ], unoptimised),
     module("Admin/Bench", ["Buffers", "MQTTClient", "MQTTCodec", "TLS", "Topics", nioCore, nioPosix]),
     module("Admin/DashboardAssets", [], plugins: ["EmbedDashboard"]),
@@ -145,9 +145,9 @@ let broker = [
     module(
         "Broker",
         [
-            "Access", "Archive", "Buffers", "Cluster", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
-            "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sessions",
-            "Sinks", "Storage", "TLS", "Topics", deque, heap, log,
+            "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners", "MQTTCodec",
+            "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState",
+            "Sessions", "Sinks", "Storage", "TLS", "Topics", deque, heap, log,
         ])
 ]
 
@@ -209,14 +209,16 @@ let clients = [
 ]
 
 let cluster = [
-    module("Cluster/Replication", ["Buffers", "Cluster", "Consensus", "RowQueue", "Sessions", "Storage", deque, log]),
-    module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
     module(
-        "Cluster/Cluster",
-        [
-            "Buffers", "Consensus", "Cryptography", "Storage", "TLS", "TLSChannel", "Topics", "CCRC32C", "CResolver",
-            deque, log, nioCore, nioPosix,
-        ]),
+        "Cluster/Mesh",
+        ["Buffers", "Consensus", "Cryptography", "TLS", "TLSChannel", "Topics", deque, log, nioCore, nioPosix]),
+    module(
+        "Cluster/Membership", ["Buffers", "Consensus", "Cryptography", "Mesh", "Storage", "CCRC32C", "CResolver", log],
+        unoptimised),
+    module(
+        "Cluster/Replication",
+        ["Buffers", "Consensus", "Membership", "Mesh", "RowQueue", "Sessions", "Storage", deque, log]),
+    module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
     module(
         "Cluster/Consensus", ["Buffers", "Storage", "CCRC32C", "CRaft", deque, log],
         linking: [.unsafeFlags(["-L\(raftFolder)/lib"]), .linkedLibrary("raft")]),
@@ -284,12 +286,12 @@ let testsAndBenchmarks = [
     program(
         "Tests/Simulation",
         [
-            "Access", "Broker", "Buffers", "Cluster", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher",
-            "History", "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "Replication", "RowQueue", "Storage",
-            "CFibers", log,
+            "Access", "Broker", "Buffers", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher", "History",
+            "JSONTree", "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue",
+            "Storage", "CFibers", log,
         ], exclude: ["known-failures.txt", "planted-faults.toml"]),
     // A simulated network for the real mesh.
-    helper("Tests/ClusterSimulation", ["Buffers", "Cluster", nioCore]),
+    helper("Tests/ClusterSimulation", ["Buffers", "Mesh", nioCore]),
     helper("Tests/TestSupport", ["CSerialTests"]),
     .target(name: "CSerialTests", path: "Tests/CSerialTests"),
     tests("AccessTests", ["Access", "Buffers", "ConfigSchema", "JSONTree", log]),
@@ -297,13 +299,17 @@ let testsAndBenchmarks = [
     tests(
         "BrokerTests",
         [
-            "Access", "Archive", "Broker", "Buffers", "Cluster", "ConfigSchema", "Consensus", "Control", "History",
-            "JSONTree", "Listeners", "MQTTCodec", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS", log,
+            "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Consensus", "Control", "History", "JSONTree",
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS",
+            log,
         ]),
     tests("BuffersTests", ["Buffers"]),
     tests(
         "ClusterTests",
-        ["Buffers", "Cluster", "ClusterSimulation", "Consensus", "TLS", "TLSChannel", "Topics", log, nioCore, nioPosix]),
+        [
+            "Buffers", "ClusterSimulation", "Consensus", "Membership", "Mesh", "TLS", "TLSChannel", "Topics", log,
+            nioCore, nioPosix,
+        ]),
     tests("ConfigSchemaTests", ["ConfigSchema", "NodeConfig"]),
     tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
     tests("CryptographyTests", ["Cryptography"]),

@@ -1,7 +1,7 @@
 import Broker
-import Cluster
 import Dispatch
 import Logging
+import Mesh
 import NodeConfig
 import Synchronization
 
@@ -11,13 +11,13 @@ final class LinkCertificate: Sendable {
 
     private let files: ClusterSettings.TLS
     private let shown: Mutex<[UInt8]>
-    private let mesh: Mesh
+    private let mesh: TCPMesh
     private let alarms: CertificateAlarms
     private let logger: Logger
 
     /// - Parameter certificate: what the links began with.
     init(
-        _ files: ClusterSettings.TLS, shown certificate: MeshCertificate, _ mesh: Mesh, _ alarms: CertificateAlarms,
+        _ files: ClusterSettings.TLS, shown certificate: MeshCertificate, _ mesh: TCPMesh, _ alarms: CertificateAlarms,
         _ logger: Logger
     ) throws {
         self.files = files

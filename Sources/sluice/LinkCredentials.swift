@@ -1,6 +1,6 @@
-import Cluster
 import Control
 import Logging
+import Mesh
 import NodeConfig
 
 extension RunningCluster.Credentials {

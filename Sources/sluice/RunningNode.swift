@@ -1,6 +1,5 @@
 import Access
 import Broker
-import Cluster
 import ConfigSchema
 import Control
 import FoundationEssentials
@@ -8,9 +7,10 @@ import Glibc
 import History
 import Logging
 import Management
+import Mesh
 import NodeConfig
-import RowQueue
 import Replication
+import RowQueue
 import ServiceLifecycle
 import Synchronization
 import UnixSignals
@@ -72,7 +72,7 @@ struct RunningNode {
         if configuration.isClustered {
             let credentials = try RunningCluster.Credentials(configuration, logger: logger)
             let made = try RunningCluster(configuration, for: node, credentials: credentials, logger: logger) {
-                try Mesh($0, logger: logger)
+                try TCPMesh($0, logger: logger)
             }
             cluster = made
             linkCertificate = try configuration.cluster.tls.map {

@@ -1,11 +1,12 @@
 import Access
 import Broker
-import Cluster
 import ConfigSchema
 import Control
 import Foundation
 import JSONTree
 import Logging
+import Membership
+import Mesh
 import Testing
 
 /// Users, access lists and bans of several nodes that share one log.

@@ -1,10 +1,11 @@
 import Broker
-import Cluster
 import ConfigSchema
 import Control
 import Dispatch
 import Glibc
 import Logging
+import Membership
+import Mesh
 import Testing
 
 /// Rules of several nodes that share one log.

@@ -1,6 +1,6 @@
 import Broker
-import Cluster
 import MQTTCodec
+import Mesh
 import Testing
 
 /// Retained messages on nodes that are linked, cut off and linked again.

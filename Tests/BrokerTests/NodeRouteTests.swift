@@ -1,7 +1,7 @@
 import Broker
 import Buffers
-import Cluster
 import MQTTCodec
+import Mesh
 import Testing
 
 /// A node's copy of what another one subscribes to.

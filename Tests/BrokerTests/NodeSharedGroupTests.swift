@@ -1,6 +1,6 @@
 import Broker
-import Cluster
 import MQTTCodec
+import Mesh
 import Testing
 
 /// Shared subscriptions whose members are on several nodes.

@@ -1,7 +1,7 @@
 import Broker
 import Buffers
-import Cluster
 import MQTTCodec
+import Mesh
 import Synchronization
 import Testing
 

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 import NIOCore
 
 /// One end of a simulated connection. It stands for TLS too: the server's certificate arrives once its process has accepted.

@@ -1,6 +1,6 @@
 import Buffers
-package import Cluster
 import Glibc
+package import Mesh
 package import NIOCore
 
 /// One process's sockets and mesh loop on a ``SimulatedTCP``. A process that is not polled is frozen: its kernel still accepts

@@ -1,5 +1,5 @@
 package import Buffers
-import Cluster
+import Mesh
 
 /// The network and the kernels' TCP between simulated hosts, for the real mesh. Delays come from one seed. [ADR-0035]
 ///

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 import Testing
 
 @Suite("Node names") struct NodeNameTests {

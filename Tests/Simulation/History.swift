@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 
 /// One run from a seed. A lone node grows into a cluster, and goes through episodes of an operator's actions, edits of the
 /// rules and faults, while clients publish and subscribe. Then the faults end, and everything must arrive.

@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import ClusterSimulation
 import Logging
+import Mesh
 import Storage
 
 /// The machines, their network and their clients, on one clock and one seed. [ADR-0035]

@@ -1,8 +1,8 @@
 import Access
 import Archive
 import Broker
-package import Cluster
 package import JSONTree
+package import Membership
 import RowQueue
 
 /// Why an operation failed. The message is for people and names the next step.

@@ -1,6 +1,6 @@
 package import Broker
-package import Cluster
 package import Logging
+package import Membership
 import NodeConfig
 package import RuleEngine
 import RuleFiles

@@ -1,7 +1,7 @@
 package import Archive
 package import Broker
-package import Cluster
 package import Logging
+package import Membership
 
 /// A node's searches, traces, replays and copies of its archives, as its start, stop and leave see them. The module
 /// History implements it on top of the control plane. Any thread; the calls may block.

@@ -1,4 +1,5 @@
-import Cluster
+import Membership
+import Mesh
 
 /// Runs operations on other members, and theirs here. Members trust each other's word on who the caller is.
 ///

@@ -1,5 +1,5 @@
 import Broker
-import Cluster
+import Membership
 
 /// The node's state, with the conditions that the broker does not know of, and whether load balancers and supervisors
 /// should send clients to it.

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Membership
 import Synchronization
 
 /// Applies one part of the replicated state to this node: at each change, and again after a failure.

@@ -1,8 +1,8 @@
 package import Archive
 package import Broker
-package import Cluster
 package import Control
 package import Logging
+package import Membership
 
 /// Owns a node's searches, replays and copies of its archives. Any thread. [ADR-0038]
 package final class NodeHistory: HistoryService {

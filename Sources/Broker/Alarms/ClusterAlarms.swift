@@ -1,4 +1,4 @@
-package import Cluster
+package import Membership
 
 /// Raises an alarm for each member that is down or has a fault, and one for lost quorum.
 package struct ClusterAlarms: Sendable {

@@ -1,9 +1,9 @@
 import Access
 import Buffers
-import Cluster
 import Listeners
 import Logging
 import MQTTCodec
+import Mesh
 
 /// Joins authenticated connections to their sessions, sends CONNACK, and separates them again. Confined to its shard.
 final class Admission {

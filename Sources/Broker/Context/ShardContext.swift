@@ -1,8 +1,8 @@
 import Access
 import Buffers
-import Cluster
 import Glibc
 import Logging
+import Mesh
 import RuleEngine
 import Synchronization
 

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// Finds the retained messages that other nodes published while a subscription was made. Confined to its shard.
 ///

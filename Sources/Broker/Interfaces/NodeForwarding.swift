@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// What a node tells another, to which it leaves the choice of a shared group's member. One byte on the link.
 struct GroupHop {

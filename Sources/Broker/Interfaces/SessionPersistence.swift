@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import MQTTCodec
+import Mesh
 
 /// Everything that outlives a process or spans nodes, as one shard uses it: the session log, and the node's own WAL with
 /// its retained messages and rows. [ADR-0031]

@@ -1,7 +1,7 @@
 import Access
 import Buffers
-import Cluster
 import MQTTCodec
+import Mesh
 import Topics
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.

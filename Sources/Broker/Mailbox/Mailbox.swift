@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Synchronization
 
 /// What one shard sends another: a stream of records in the order in which they were written.

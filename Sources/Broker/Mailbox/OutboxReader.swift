@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// Reads the records of a mailbox stream; the counterpart of ``Outbox``. References are taken over from the stream.
 struct OutboxReader {

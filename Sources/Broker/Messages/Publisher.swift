@@ -1,6 +1,6 @@
 import Access
 import Buffers
-import Cluster
+import Mesh
 import RuleEngine
 
 /// Who published: shared by all messages of one connection, for the columns of message events.

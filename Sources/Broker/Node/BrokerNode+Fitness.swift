@@ -1,4 +1,4 @@
-package import Cluster
+package import Membership
 import Replication
 import RowQueue
 import Storage

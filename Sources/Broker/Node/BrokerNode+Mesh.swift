@@ -1,5 +1,5 @@
 import Buffers
-package import Cluster
+package import Mesh
 
 extension BrokerNode {
     /// Has this node exchange routes, messages and retained topics with the nodes that the mesh reaches.

@@ -1,10 +1,10 @@
 package import Access
 package import Buffers
-package import Cluster
 import Glibc
 import Listeners
 package import Logging
 import MQTTCodec
+package import Mesh
 import NodeConfig
 package import Replication
 import RowQueue

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 import Topics
 
 /// An exclusive subscription as administration shows it.

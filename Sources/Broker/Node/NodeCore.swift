@@ -1,7 +1,7 @@
 import Access
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import RowQueue
 import RuleState
 import Storage

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import ConfigSchema
+import Mesh
 
 /// The periodic values below `$SYS/brokers`. Confined to the ``Housekeeper``. [EMQX: $SYS]
 final class SystemTopics {

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 package import NodeConfig
 import Storage
 

@@ -1,4 +1,4 @@
-package import Cluster
+package import Mesh
 package import NodeConfig
 package import Storage
 

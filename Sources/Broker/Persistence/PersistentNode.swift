@@ -1,7 +1,7 @@
 import Access
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import Replication
 import RowQueue
 import Sessions

@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import Dispatcher
 import MQTTCodec
+import Mesh
 import Replication
 import RowQueue
 import RuleState

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// Applies one shard's changes to the node's retained messages, and passes them to the WAL and the other nodes. Confined
 /// to its shard. [MQTT-3.3.1-5] [MQTT3-3.3.1-5] [MQTT3-3.3.1-7]

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 
 /// Another node as the router knows it.
 struct RemoteNode {

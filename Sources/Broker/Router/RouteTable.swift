@@ -1,6 +1,6 @@
-import Sessions
 import Buffers
-import Cluster
+import Mesh
+import Sessions
 import Topics
 
 /// The router's state: the topic index and the shared groups. Only under the router's lock.

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Synchronization
 import Topics
 

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Topics
 
 /// The other nodes, as the ``ExclusiveTable`` needs them. Callable from any thread.

@@ -1,7 +1,7 @@
 import Access
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import RuleEngine
 
 /// What all shards of a node share. Every member is thread-safe.

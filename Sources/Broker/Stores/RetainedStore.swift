@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Synchronization
 
 /// The retained message of each topic, for the whole node and longer than any session. [MQTT3-3.1.2-7]

@@ -1,3 +1,5 @@
+package import Mesh
+
 /// Where a node is: `name@host`, `name@host:port` or `host:port`; without a port, that of the name's number.
 package struct ClusterAddress: Sendable, Equatable {
     package let name: String?

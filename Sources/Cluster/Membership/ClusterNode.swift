@@ -1,6 +1,7 @@
 package import Buffers
 package import Consensus
 package import Logging
+package import Mesh
 
 /// A node's part in the cluster: its identity, its copy of the state, and joins and leaves. A node on its own is a cluster
 /// of one. This type builds the components and passes calls on to them; it has no state of its own.

@@ -1,4 +1,5 @@
 package import Consensus
+package import Mesh
 
 /// What the session log needs to know of a node's cluster.
 package struct ClusterView: Equatable, Sendable {

@@ -1,4 +1,5 @@
 import Buffers
+package import Mesh
 import Synchronization
 
 /// Carries administrative requests between members. Their content is the caller's business.

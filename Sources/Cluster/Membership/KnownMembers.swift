@@ -1,3 +1,5 @@
+import Mesh
+
 /// Who the members are, as of which command, in a file of its own: the state itself is on disk only some time after a change, and a node
 /// that starts without its latest members finds nobody who could tell it more.
 struct KnownMembers: Sendable, Equatable {

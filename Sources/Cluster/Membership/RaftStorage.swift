@@ -2,6 +2,7 @@ package import Buffers
 package import Consensus
 import Glibc
 package import Logging
+package import Mesh
 package import Storage
 import Synchronization
 

@@ -1,5 +1,7 @@
+package import Mesh
+
 /// The real links, as the membership tells them what they are to be.
-extension Mesh: ClusterMesh {
+extension TCPMesh: ClusterMesh {
     package func introduce(_ identity: ClusterIdentity, role: NodeRole) {
         introduce(nodeID: identity.id, clusterID: identity.clusterID, epoch: identity.epoch, role: role)
     }

@@ -4,17 +4,22 @@ import Synchronization
 /// instead of stopping. Thread-safe, and readable while the mesh's thread is busy.
 package final class LinkActivity: Sendable {
     /// One direction of a Raft group's traffic with a node.
-    struct Stream: Hashable {
+    package struct Stream: Hashable {
         /// The node's id.
         let peer: UInt64
         let group: MeshStreamGroup
+
+        package init(peer: UInt64, group: MeshStreamGroup) {
+            self.peer = peer
+            self.group = group
+        }
     }
 
-    struct Sample {
+    package struct Sample {
         /// Messages have been queued for them without a pause, for longer than a pause takes to show at the other end.
-        var sending: Set<Stream>
-        var hearing: Set<Stream>
-        var silent: Set<NodeName>
+        package var sending: Set<Stream>
+        package var hearing: Set<Stream>
+        package var silent: Set<NodeName>
     }
 
     private struct State {
@@ -51,7 +56,7 @@ package final class LinkActivity: Sendable {
 
     /// For one caller, at least once a second.
     /// - Parameter now: monotonic milliseconds.
-    func sample(now: Int64) -> Sample {
+    package func sample(now: Int64) -> Sample {
         state.withLock { state in
             state.sending = state.sending.filter { now - $0.value.last <= maxPause }
             state.heardAt = state.heardAt.filter { now - $0.value <= maxPause }

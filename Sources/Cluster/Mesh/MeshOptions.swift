@@ -116,7 +116,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     case malformed = 16
 
     /// Said by a node that has proven the cookie: the two are not of one cluster (any more).
-    var endsMembership: Bool {
+    package var endsMembership: Bool {
         switch self {
         case .removed, .otherCluster, .oldEpoch, .newerEpoch, .unknown, .otherID: true
         default: false
@@ -126,7 +126,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     /// The cluster goes on without this node, whatever others in its place say: it may not go on with them.
     package var excludes: Bool { self == .removed || self == .oldEpoch }
 
-    init?(explanation: String) {
+    package init?(explanation: String) {
         guard let refusal = Self.allCases.first(where: { $0.explanation == explanation }) else { return nil }
         self = refusal
     }

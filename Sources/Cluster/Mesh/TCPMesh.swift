@@ -8,7 +8,7 @@ import TLSChannel
 /// The links between this node and all others over TCP: TLS 1.3, both ends prove the cluster's cookie, one event-loop thread.
 ///
 /// Thread-safe. Made, told its owners and handlers, then started; it stays usable, and silent, after ``stop()``.
-package final class Mesh: MeshLinks {
+package final class TCPMesh: MeshLinks {
     package let name: NodeName
     private let core: MeshCore
     private let port = Mutex<Int?>(nil)

@@ -1,6 +1,6 @@
 package import Buffers
-package import Cluster
 import Consensus
+package import Membership
 package import Storage
 
 /// The session log of a node that does not run. Every call blocks on files.

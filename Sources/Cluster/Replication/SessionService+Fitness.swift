@@ -1,4 +1,4 @@
-package import Cluster
+package import Membership
 
 extension SessionService {
     /// Adds the session log's part of the node's facts. Does not wait for the log's thread.

@@ -1,6 +1,7 @@
 package import Buffers
-package import Cluster
 package import Logging
+import Membership
+package import Mesh
 package import RowQueue
 import Sessions
 package import Storage

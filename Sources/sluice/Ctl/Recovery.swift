@@ -1,8 +1,8 @@
-import Cluster
 import Control
 import Glibc
 import JSONTree
 import Logging
+import Membership
 import NodeConfig
 
 /// `sluice ctl cluster recover`: works on the files of a node that does not run.

@@ -1,7 +1,7 @@
 import Broker
 import Buffers
-import Cluster
 import Dispatch
+import Mesh
 import Synchronization
 
 /// Links between nodes of this process, without network: each node's mesh has a queue that stands for its thread. Lanes keep

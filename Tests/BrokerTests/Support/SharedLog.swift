@@ -1,6 +1,6 @@
-import Cluster
 import Consensus
 import Glibc
+import Membership
 import Synchronization
 
 /// A log that takes commands at every node, as long as there is a quorum.

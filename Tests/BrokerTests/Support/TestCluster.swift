@@ -1,8 +1,8 @@
 import Broker
 import Buffers
-import Cluster
 import Listeners
 import Logging
+import Mesh
 import NodeConfig
 import Storage
 

@@ -1,4 +1,5 @@
-import Cluster
+import Membership
+import Mesh
 import Testing
 
 @Suite("Load of the nodes") struct LoadTests {

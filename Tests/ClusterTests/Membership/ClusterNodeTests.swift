@@ -1,9 +1,10 @@
-import Cluster
 import Consensus
 import Dispatch
 import Foundation
 import Glibc
 import Logging
+import Membership
+import Mesh
 import Synchronization
 import Testing
 

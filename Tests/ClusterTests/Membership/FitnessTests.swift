@@ -1,4 +1,5 @@
-import Cluster
+import Membership
+import Mesh
 import Testing
 
 /// Three cores and two replicants without faults. `a` leads the session log, and `b` the log of rules and members.

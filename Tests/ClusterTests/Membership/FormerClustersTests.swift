@@ -1,6 +1,6 @@
-import Cluster
 import Foundation
 import Logging
+import Membership
 import Testing
 
 /// What a node that joins and leaves again and again leaves behind.

@@ -1,6 +1,7 @@
 import Buffers
-import Cluster
 import Consensus
+import Membership
+import Mesh
 import Synchronization
 
 /// Clusters of nodes in one process: logs without faults, links by function call, data directories in memory.

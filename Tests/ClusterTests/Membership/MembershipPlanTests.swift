@@ -1,7 +1,8 @@
 import Buffers
-import Cluster
 import Consensus
 import Foundation
+import Membership
+import Mesh
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
-import Cluster
 import Consensus
+import Membership
+import Mesh
 
 /// A cluster on paper: requests are reviewed, and the plan's steps are carried out on a model of both Raft groups.
 struct PaperCluster {

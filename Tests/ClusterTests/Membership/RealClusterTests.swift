@@ -1,17 +1,18 @@
-import Cluster
 import Foundation
 import Glibc
 import Logging
+import Membership
+import Mesh
 import Testing
 
 /// Nodes with real logs and real links, in one process.
 @Suite("A cluster of real parts", .timeLimit(.minutes(2))) struct RealClusterTests {
     private final class Fixture {
         var nodes: [ClusterNode] = []
-        var meshes: [Mesh] = []
+        var meshes: [TCPMesh] = []
         var folders: [String] = []
 
-        func start(_ name: String, role: NodeRole = .core) throws -> (ClusterNode, Mesh, String) {
+        func start(_ name: String, role: NodeRole = .core) throws -> (ClusterNode, TCPMesh, String) {
             var template = Array("/tmp/cluster-test-XXXXXX".utf8CString)
             let folder = try #require(mkdtemp(&template).map { String(cString: $0) })
             folders.append(folder)
@@ -24,7 +25,7 @@ import Testing
                 name: nodeName, listen: MeshAddress(host: "127.0.0.1", port: 0), cookie: try MeshCookie(testCookie),
                 certificate: try .temporary(name: nodeName), nodeID: identity.id, version: "1")
             options.role = role
-            let mesh = try Mesh(options, logger: logger)
+            let mesh = try TCPMesh(options, logger: logger)
             try mesh.start()
             meshes.append(mesh)
             let address = "127.0.0.1:\(mesh.boundPort ?? 0)"

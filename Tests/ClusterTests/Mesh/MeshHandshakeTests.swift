@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 import Synchronization
 import Testing
 

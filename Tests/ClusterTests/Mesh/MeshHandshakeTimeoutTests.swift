@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import ClusterSimulation
 import Logging
+import Mesh
 import NIOCore
 import Testing
 
@@ -33,7 +33,7 @@ struct MeshHandshakeTimeoutTests {
         options.handshakeMilliseconds = 200
         var logger = Logger(label: "mesh-test")
         logger.logLevel = .critical
-        let mesh = Mesh(options, sockets: server, runtime: SystemRuntime(), logger: logger)
+        let mesh = TCPMesh(options, sockets: server, runtime: SystemRuntime(), logger: logger)
         try mesh.start()
         defer { for process in [server, dialer] { process.shutDown() } }
         func run(until end: Int64) {

@@ -1,5 +1,5 @@
-import Cluster
 import Glibc
+import Mesh
 import Testing
 
 @Suite("Cookies and certificates of nodes") struct MeshIdentityTests {

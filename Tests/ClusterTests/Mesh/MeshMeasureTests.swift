@@ -1,5 +1,5 @@
-import Cluster
 import Glibc
+import Mesh
 import Testing
 
 /// Prints the CPU time of a message that crosses a link, and asserts only that all messages arrive.

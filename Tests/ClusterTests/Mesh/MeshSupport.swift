@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import Glibc
 import Logging
+import Mesh
 import Synchronization
 import Testing
 
@@ -50,7 +50,7 @@ final class RecordingOwner: MeshLaneOwner {
 /// Nodes of one process on loopback, ended with the test.
 final class MeshFixture {
     struct Node {
-        let mesh: Mesh
+        let mesh: TCPMesh
         let owner: RecordingOwner
         let options: MeshOptions
 
@@ -72,7 +72,7 @@ final class MeshFixture {
         }
     }
 
-    private var meshes: [Mesh] = []
+    private var meshes: [TCPMesh] = []
     private var lastID: UInt64 = 0
 
     func node(
@@ -89,7 +89,7 @@ final class MeshFixture {
         change(&options)
         var logger = Logger(label: "mesh-test")
         logger.logLevel = .critical
-        let mesh = try Mesh(options, logger: logger)
+        let mesh = try TCPMesh(options, logger: logger)
         meshes.append(mesh)
         let owner = RecordingOwner(keepsBytes: keepsBytes)
         mesh.own(.messages, owner)

@@ -1,6 +1,6 @@
-import Cluster
 import ClusterSimulation
 import Consensus
+import Mesh
 import Synchronization
 import Testing
 

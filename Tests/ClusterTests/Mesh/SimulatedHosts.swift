@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import ClusterSimulation
 import Logging
+import Mesh
 
 /// Real meshes of one cluster on a simulated network. A node's name is its host's name.
 ///
@@ -10,12 +10,12 @@ final class SimulatedHosts: Runtime, @unchecked Sendable {
     final class Node {
         let name: String
         let id: UInt64
-        let mesh: Mesh
+        let mesh: TCPMesh
         let process: SimulatedSockets
         let owner = RecordingOwner()
         var isFrozen = false
 
-        init(name: String, id: UInt64, mesh: Mesh, process: SimulatedSockets) {
+        init(name: String, id: UInt64, mesh: TCPMesh, process: SimulatedSockets) {
             self.name = name
             self.id = id
             self.mesh = mesh
@@ -64,7 +64,7 @@ final class SimulatedHosts: Runtime, @unchecked Sendable {
         var options = try process.meshOptions(name: name, nodeID: id)
         options.clusterID = 7
         change(&options)
-        let mesh = Mesh(
+        let mesh = TCPMesh(
             options, sockets: process, runtime: self, logger: Logger(label: name) { _ in SwiftLogNoOpLogHandler() })
         let node = Node(name: name, id: id, mesh: mesh, process: process)
         mesh.own(.messages, node.owner)

@@ -1,5 +1,5 @@
-import Cluster
 import ClusterSimulation
+import Mesh
 import Synchronization
 import Testing
 

@@ -1,6 +1,7 @@
 import Buffers
-import Cluster
 import Consensus
+import Membership
+import Mesh
 import TestSupport
 import Testing
 

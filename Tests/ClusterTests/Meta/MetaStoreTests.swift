@@ -1,5 +1,6 @@
-import Cluster
 import Consensus
+import Membership
+import Mesh
 import Testing
 
 @Suite("Changes through the leader") struct MetaStoreTests {

@@ -1,4 +1,4 @@
-import Cluster
+import Membership
 import Testing
 
 /// Whose rules are in force when several nodes have files.

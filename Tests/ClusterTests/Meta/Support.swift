@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Consensus
+import Mesh
 import Synchronization
 
 /// Calls between nodes of one process; links can be cut.

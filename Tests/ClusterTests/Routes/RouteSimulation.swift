@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// Nodes with routes on a network that keeps the order of each pair and otherwise delivers in any order.
 struct RouteSimulation: Scenario {

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 import TestSupport
 import Testing
 import Topics

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Topics
 
 /// Nodes whose clients want one exclusive filter. What is under way on different links arrives in any order, and is lost when one is cut.

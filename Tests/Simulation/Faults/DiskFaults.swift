@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Membership
 import Storage
 
 /// The faults that delay, interrupt or undo a disk's writes.

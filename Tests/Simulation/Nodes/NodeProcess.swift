@@ -1,12 +1,12 @@
 import Access
 import Broker
-import Cluster
 import ClusterSimulation
 import ConfigSchema
 import Control
 import Dispatcher
 import History
 import Logging
+import Mesh
 import NodeConfig
 import Storage
 
@@ -124,7 +124,7 @@ final class NodeProcess: @unchecked Sendable {
         let cluster = try RunningCluster(
             configuration, for: broker, credentials: .init(cookie: shared.cookie, certificate: shared.certificate),
             logger: logger
-        ) { Mesh($0, sockets: sockets, runtime: runtime, logger: logger) }
+        ) { TCPMesh($0, sockets: sockets, runtime: runtime, logger: logger) }
         loops.mesh.turn = { [sockets] in if sockets.hasWork { sockets.poll() } }
         loops.metaLog.turn = cluster.pollMetaLog
         loops.sessionLog.turn = cluster.pollSessionLog

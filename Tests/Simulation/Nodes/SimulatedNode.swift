@@ -1,7 +1,7 @@
 import Broker
-import Cluster
 import ClusterSimulation
 import Control
+import Mesh
 
 /// A machine: its disk, its configuration file, its clock, and the supervisor of the ``NodeProcess`` that runs on it.
 final class SimulatedNode {

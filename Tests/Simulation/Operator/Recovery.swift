@@ -1,5 +1,5 @@
-import Cluster
 import Control
+import Membership
 
 /// `cluster recover` after an outage of all nodes, as docs/guide/cluster.md says.
 ///

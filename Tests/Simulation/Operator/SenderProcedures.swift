@@ -1,5 +1,5 @@
-import Cluster
 import Control
+import Mesh
 
 /// What an operator does that concerns all senders of a webhook. Each method needs a settled cluster, and blocks.
 struct SenderProcedures {

@@ -1,6 +1,6 @@
 import Broker
-import Cluster
 import Dispatcher
+import Membership
 import RowQueue
 
 /// The receivers, and the outcome of each acknowledged row: it reaches its own receiver as its action is configured, is a

@@ -1,6 +1,6 @@
-import Cluster
 import Control
 import JSONTree
+import Membership
 
 /// A scenario's steps for the cluster as a whole.
 ///

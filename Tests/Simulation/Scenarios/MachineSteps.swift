@@ -1,7 +1,8 @@
 import Broker
-import Cluster
 import Control
 import JSONTree
+import Membership
+import Mesh
 
 /// A scenario's steps for processes, disks and the network.
 ///

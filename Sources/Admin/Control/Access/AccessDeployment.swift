@@ -1,8 +1,9 @@
 package import Access
 package import Broker
 import Buffers
-package import Cluster
 package import Logging
+package import Membership
+import Mesh
 
 /// Changes users, access rules, bans, API accounts and the API's chain entries, and applies the changes to sessions. A standalone node writes its
 /// files; a cluster member commits to the Raft log.

@@ -1,8 +1,9 @@
 import Access
 import Broker
 import Buffers
-import Cluster
 import Logging
+import Membership
+import Mesh
 
 /// This node's copy of the cluster's access tables.
 ///

@@ -1,6 +1,6 @@
 package import Buffers
-package import Cluster
 package import Logging
+package import Membership
 import Replication
 package import Storage
 

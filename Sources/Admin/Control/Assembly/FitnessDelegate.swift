@@ -1,5 +1,5 @@
 import Broker
-import Cluster
+import Membership
 
 /// Gives the ``FitnessMonitor`` the facts of the node around it, and applies its verdicts there.
 struct FitnessDelegate: FitnessMonitor.Delegate {

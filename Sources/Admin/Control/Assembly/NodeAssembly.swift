@@ -1,9 +1,9 @@
 package import Access
 package import Broker
 import Buffers
-import Cluster
 package import ConfigSchema
 package import Logging
+import Membership
 package import NodeConfig
 
 /// What runs around a broker: its rules, access control, settings, drains and control plane, joined to its cluster.

@@ -1,7 +1,8 @@
 package import Broker
 import Buffers
-package import Cluster
 package import Logging
+import Membership
+package import Mesh
 package import NodeConfig
 import Replication
 import Synchronization
@@ -39,7 +40,7 @@ package final class RunningCluster: Sendable {
     let discovery: ClusterDiscovery?
     /// Where other nodes reach this one.
     package let address: String
-    package let mesh: Mesh
+    package let mesh: TCPMesh
     private let runtime: ClusterClock
     /// Milliseconds for which the start has waited for the cluster time.
     private let clockWait = Atomic<Int64>(0)
@@ -50,7 +51,7 @@ package final class RunningCluster: Sendable {
     /// - Throws: for an invalid configuration, and for files that cannot be read or written.
     package init(
         _ configuration: BrokerConfiguration, for broker: BrokerNode, credentials: Credentials, logger: Logger,
-        makeMesh: (MeshOptions) throws -> Mesh
+        makeMesh: (MeshOptions) throws -> TCPMesh
     ) throws(Failure) {
         runtime = broker.clock
         let settings = configuration.cluster

@@ -1,8 +1,8 @@
 import Access
 import Archive
 import Broker
-import Cluster
 import ConfigSchema
+import Mesh
 import NodeConfig
 import RowQueue
 import RuleFiles

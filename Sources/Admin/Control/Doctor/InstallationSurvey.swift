@@ -1,10 +1,10 @@
 import Access
 import Archive
-import Cluster
 import ConfigSchema
 import Dispatcher
 import FoundationEssentials
 import Glibc
+import Mesh
 import NodeConfig
 import RuleFiles
 import Sinks

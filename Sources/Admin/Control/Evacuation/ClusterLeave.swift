@@ -1,7 +1,7 @@
 import Archive
 import Broker
 import Buffers
-import Cluster
+import Membership
 import RowQueue
 
 /// `cluster leave` on the node that leaves: records the intent, redirects the clients, hands over the data, and asks the

@@ -1,6 +1,6 @@
 import Broker
 import Buffers
-import Cluster
+import Membership
 import Replication
 import RowQueue
 

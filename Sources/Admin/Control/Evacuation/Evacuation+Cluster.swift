@@ -1,6 +1,6 @@
 import Broker
 import Buffers
-package import Cluster
+package import Membership
 
 /// Evacuations that are part of something larger.
 extension Evacuation {

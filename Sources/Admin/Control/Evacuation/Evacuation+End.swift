@@ -1,7 +1,7 @@
 import Broker
 import Buffers
-import Cluster
 import Logging
+import Membership
 
 /// The end of a node among others: what `node drain` does, in a hurry, and forgotten with the process.
 extension Evacuation {

@@ -1,9 +1,9 @@
 package import Broker
 import Buffers
-package import Cluster
 import JSONTree
 import Listeners
 package import Logging
+package import Membership
 import NodeConfig
 import Storage
 import Synchronization

@@ -1,6 +1,6 @@
 import Broker
 import Buffers
-import Cluster
+import Membership
 import Replication
 
 /// What remains to be done after a cluster has accepted this node.

@@ -1,5 +1,5 @@
 import Broker
-import Cluster
+import Membership
 
 /// Times are milliseconds since 1970.
 package struct ClientRecord: ControlMessage {

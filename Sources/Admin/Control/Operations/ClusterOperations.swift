@@ -1,5 +1,6 @@
 import Broker
-import Cluster
+import Membership
+import Mesh
 
 package enum ClusterOperations {
     package struct JoinRequest: ControlMessage {

@@ -1,5 +1,6 @@
 import Broker
-import Cluster
+import Membership
+import Mesh
 
 /// The cluster as one node sees it. A standalone node has only the two lists and `advice`.
 package struct ClusterSummary: ControlMessage {

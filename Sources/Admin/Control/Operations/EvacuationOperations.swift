@@ -1,5 +1,5 @@
 import Broker
-import Cluster
+import Membership
 
 /// Moving clients between nodes.
 package enum EvacuationOperations {

@@ -1,4 +1,4 @@
-import Cluster
+import Membership
 
 /// What a node has measured about itself, and what follows from it.
 package struct FactsRecord: ControlMessage {

@@ -1,4 +1,4 @@
-import Cluster
+import Membership
 
 /// A join or a leave that is under way.
 package struct MemberChange: ControlMessage {

@@ -1,6 +1,7 @@
 import Broker
 import Buffers
-import Cluster
+import Membership
+import Mesh
 import Replication
 
 /// A node's part in the session log.

@@ -1,6 +1,7 @@
-import Cluster
 import ConfigSchema
 import JSONTree
+import Membership
+import Mesh
 import RowQueue
 import RuleFiles
 import Sinks

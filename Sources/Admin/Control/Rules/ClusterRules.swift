@@ -1,9 +1,10 @@
 import Broker
 import Buffers
-import Cluster
 import ConfigSchema
 import Glibc
 import Logging
+import Membership
+import Mesh
 import RowQueue
 import RuleFiles
 import Sinks

@@ -1,5 +1,5 @@
-import Cluster
 import ConfigSchema
+import Membership
 import RuleFiles
 
 /// What the schemas, payload declarations and validations of one owner need from the cluster's other owners.

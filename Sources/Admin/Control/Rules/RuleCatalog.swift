@@ -1,4 +1,5 @@
-import Cluster
+import Membership
+import Mesh
 import RuleFiles
 
 /// The active rules, actions and connectors as they are written, with their owners.

@@ -1,5 +1,5 @@
-import Cluster
 import ConfigSchema
+import Membership
 import RuleFiles
 import Synchronization
 

@@ -1,8 +1,8 @@
 package import Broker
-package import Cluster
 package import ConfigSchema
 import FoundationEssentials
 package import Logging
+package import Membership
 package import NodeConfig
 package import RuleFiles
 

@@ -1,5 +1,6 @@
 import Broker
-import Cluster
+import Membership
+import Mesh
 
 /// A rule, action or connector on which a node's files disagree with the active rules or with other nodes' files.
 struct RuleDrift {

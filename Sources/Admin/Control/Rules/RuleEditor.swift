@@ -1,7 +1,8 @@
 import Broker
 import Buffers
-package import Cluster
 import ConfigSchema
+package import Membership
+import Mesh
 package import RowQueue
 import RuleFiles
 import Synchronization

@@ -1,5 +1,6 @@
-import Cluster
 import ConfigSchema
+import Membership
+import Mesh
 import RuleFiles
 
 /// What rule files need from a cluster with older members, whose nodes would accept messages and not act on them as written.

@@ -1,4 +1,4 @@
-import Cluster
+import Membership
 import RuleFiles
 
 /// Compares one node's rule files with the active rules and with the files of the other members. Pure.

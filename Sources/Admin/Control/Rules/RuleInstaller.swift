@@ -1,7 +1,7 @@
 import Broker
-import Cluster
 import ConfigSchema
 import Logging
+import Membership
 import RowQueue
 import RuleFiles
 import Synchronization

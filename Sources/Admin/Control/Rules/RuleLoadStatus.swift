@@ -1,7 +1,7 @@
 package import Broker
-package import Cluster
 package import ConfigSchema
 import Glibc
+package import Membership
 import Synchronization
 
 /// The result of one load of the rule files.

@@ -1,6 +1,7 @@
 import Broker
-import Cluster
 import ConfigSchema
+import Membership
+import Mesh
 import RowQueue
 import RuleFiles
 import Sinks

@@ -1,5 +1,6 @@
-import Cluster
 import ConfigSchema
+import Membership
+import Mesh
 import RuleFiles
 
 /// The rule files that a node has submitted to the cluster, as read from its committed bundle. [ADR-0010]

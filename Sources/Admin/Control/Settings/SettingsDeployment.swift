@@ -1,8 +1,8 @@
 import Access
 package import Broker
-package import Cluster
 import ConfigSchema
 package import Logging
+package import Membership
 package import NodeConfig
 import Storage
 import Synchronization

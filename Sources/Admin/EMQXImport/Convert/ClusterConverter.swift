@@ -1,6 +1,7 @@
-import Cluster
 import Cryptography
 import EMQXSyntax
+import Membership
+import Mesh
 
 /// Converts `node` and `cluster`. Only static discovery carries over.
 struct ClusterConverter {

@@ -1,9 +1,9 @@
 import Archive
 import Broker
 import Buffers
-import Cluster
 import Control
 import Logging
+import Membership
 import Sinks
 import Synchronization
 

@@ -1,6 +1,6 @@
 import Archive
-import Cluster
 import Control
+import Membership
 import Synchronization
 
 /// Carries reports and chunks between nodes, beside the Raft logs. A request is one byte for its kind, and then an

@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import Logging
 import MQTTCodec
+import Mesh
 import Topics
 
 /// Carries the claims of exclusive filters between nodes. [ADR-0019]

@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Topics
 
 /// Delivers the batches that other nodes send to one shard. Confined to that shard.

@@ -1,4 +1,4 @@
-import Cluster
+import Mesh
 
 /// Remembers for a while the nodes whose links have gone down. Thread-safe. [ADR-0012]
 ///

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import Synchronization
 
 /// The owner of a lane: passes on to the node's links what the mesh says.

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import Synchronization
 
 /// What this node tells the others and is told by them: routes, messages, retained topics.

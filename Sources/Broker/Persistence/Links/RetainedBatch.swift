@@ -1,7 +1,7 @@
-import Sessions
 import Buffers
-import Cluster
 import MQTTCodec
+import Mesh
+import Sessions
 import Topics
 
 /// Retained topics between nodes, on the lane `state`: kind, the sender's clock (8), then

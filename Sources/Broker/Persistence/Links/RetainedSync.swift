@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Synchronization
 
 /// Knows whether this node has its cluster's retained messages, and whether the other nodes have its own. Thread-safe.

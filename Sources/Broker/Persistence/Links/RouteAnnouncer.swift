@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 import Synchronization
 
 /// Sends this node's routes to the other nodes, and knows which of them they all have. Thread-safe. [ADR-0012]

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import DequeModule
+import Mesh
 
 /// A shard's side of the links to other nodes: one outbox for each, posted at the end of the tick.
 ///

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Logging
+import Mesh
 import Sessions
 import Storage
 

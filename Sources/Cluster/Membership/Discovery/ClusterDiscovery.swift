@@ -1,5 +1,6 @@
 import Buffers
 package import Logging
+package import Mesh
 package import Storage
 import Synchronization
 

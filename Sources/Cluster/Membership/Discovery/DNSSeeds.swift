@@ -1,5 +1,6 @@
 import CResolver
 import Glibc
+package import Mesh
 
 /// Why discovery has nobody to ask.
 package struct DiscoveryFailure: Error, Sendable, CustomStringConvertible {

@@ -1,3 +1,5 @@
+import Mesh
+
 /// Asks the nodes at a list of addresses which cluster they are in. Confined to discovery's queue; blocks.
 struct SeedProber {
     private static let timeout = 2000

@@ -1,3 +1,5 @@
+package import Mesh
+
 /// What one node may do, and why not.
 package struct Fitness: Sendable, Equatable {
     package let facts: NodeFacts

@@ -1,5 +1,6 @@
 import Buffers
 import Logging
+import Mesh
 import Synchronization
 
 /// Gives this node's facts to the others, and collects theirs. Thread-safe, and never blocks.

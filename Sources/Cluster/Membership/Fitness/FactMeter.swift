@@ -1,4 +1,5 @@
 package import Consensus
+import Mesh
 package import Storage
 
 /// The parts of a node's facts that lie outside its membership. Taking one must not wait for a disk or another thread.

@@ -1,6 +1,7 @@
 import Buffers
 import Consensus
 import Logging
+package import Mesh
 import Synchronization
 
 /// Twice a second: measures this node, judges all nodes, and acts on this one's verdict. It has a queue of its own, so that

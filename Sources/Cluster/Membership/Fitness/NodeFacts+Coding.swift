@@ -1,3 +1,5 @@
+package import Mesh
+
 /// The form in which nodes exchange their facts. A reader ignores trailing fields and unknown kinds of faults.
 extension NodeFacts {
     package var encoded: [UInt8] {

@@ -1,3 +1,5 @@
+package import Mesh
+
 /// What a node has measured about itself. [ADR-0036]
 package struct NodeFacts: Sendable, Equatable {
     /// A node's part in one of the two Raft logs.

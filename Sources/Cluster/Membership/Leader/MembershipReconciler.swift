@@ -1,5 +1,6 @@
 import Buffers
 import Consensus
+import Mesh
 import Synchronization
 
 /// On the leader of the cluster's Raft log, takes that group's steps of the ``MembershipPlan``, one at a time. It also

@@ -1,5 +1,6 @@
 import Buffers
 import Consensus
+import Mesh
 import Synchronization
 
 /// Serves requests to join and leave. The leader records each one's intent, and answers when the reconciler has fulfilled

@@ -1,3 +1,5 @@
+import Mesh
+
 /// Asks other nodes to kick or shed clients, and answers their requests. Thread-safe.
 package struct ClientCalls: Sendable {
     private static let timeout = 5000

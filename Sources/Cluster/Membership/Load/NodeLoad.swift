@@ -1,3 +1,5 @@
+import Mesh
+
 /// What a node has to do, and whether it takes more.
 package struct NodeLoad: Sendable, Equatable {
     /// Connected.

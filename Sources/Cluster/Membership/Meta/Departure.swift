@@ -1,3 +1,5 @@
+import Mesh
+
 /// A member's intent to leave, from the command until its removal. [ADR-0047]
 package enum Departure: Hashable, Sendable {
     /// The node is handing over its clients, local rows, retained messages and archive files.

@@ -1,3 +1,5 @@
+package import Mesh
+
 /// What the machine says to a command. The same on all nodes.
 package enum MetaAnswer: Hashable, Sendable {
     /// Done; the generation of the rules that is in force after it.

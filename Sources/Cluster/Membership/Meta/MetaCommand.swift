@@ -1,4 +1,5 @@
 package import Buffers
+package import Mesh
 
 /// Names a command, so that it counts once however often it is sent. Random.
 package struct CommandKey: Hashable, Sendable {

@@ -1,4 +1,5 @@
 import CCRC32C
+import Mesh
 
 /// The state as bytes, in chunks that each say how long they are and what they sum to:
 ///
@@ -44,11 +45,7 @@ struct MetaSnapshot: Equatable {
             guard let table = state.tables[name] else { continue }
             var writer = MetaWriter()
             writer.byte(name.rawValue)
-            writer.number(table.version)
-            writer.list(table.entries.keys.sorted { $0.lexicographicallyPrecedes($1) }) { writer, key in
-                writer.data(key)
-                writer.data(table.entries[key] ?? [])
-            }
+            table.write(to: &writer)
             chunks.append(Self.chunk(.table, writer.bytes))
         }
         // Version 0.3 cannot read this chunk, and its clusters have nothing to put into it.
@@ -171,13 +168,9 @@ struct MetaSnapshot: Equatable {
             guard let name = MetaTableName(rawValue: try reader.byte()) else {
                 throw MetaFormatError("unknown table")
             }
-            var table = MetaTable()
-            table.version = try reader.number()
-            let entries = try reader.list(limit: MetaLimits.tableEntries) { reader throws(MetaFormatError) in
-                (try reader.data(limit: MetaLimits.tableKey), try reader.data(limit: MetaLimits.tableValue))
-            }
-            for (key, value) in entries { _ = table.set(key, value) }
-            state.tables[name] = table
+            state.tables[name] = try MetaTable(
+                from: &reader, maxEntries: MetaLimits.tableEntries, maxKeyBytes: MetaLimits.tableKey,
+                maxValueBytes: MetaLimits.tableValue)
         case .answers:
             answers = try reader.list(limit: MetaLimits.answers) { reader throws(MetaFormatError) in
                 (

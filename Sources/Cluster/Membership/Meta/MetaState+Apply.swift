@@ -1,4 +1,5 @@
 import Cryptography
+import Mesh
 
 extension BlobID {
     package init(of content: [UInt8]) {

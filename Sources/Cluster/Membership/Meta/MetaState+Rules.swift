@@ -1,3 +1,5 @@
+import Mesh
+
 /// Files and generations of rules.
 extension MetaState {
     // MARK: Files

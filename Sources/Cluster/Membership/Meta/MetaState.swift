@@ -1,3 +1,5 @@
+package import Mesh
+
 /// A node that belongs to the cluster.
 package struct ClusterMember: Hashable, Sendable {
     package var name: String
@@ -57,26 +59,6 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
         case .accounts: "API accounts"
         case .chains: "authenticators and sources"
         }
-    }
-}
-
-/// Entries whose meaning is others' business.
-package struct MetaTable: Hashable, Sendable {
-    /// Goes up with each change.
-    package var version: UInt64 = 0
-    package private(set) var entries: [[UInt8]: [UInt8]] = [:]
-    /// Of all keys and values.
-    private(set) var bytes = 0
-
-    package init() {}
-
-    /// - Returns: whether anything is not as before.
-    mutating func set(_ key: [UInt8], _ value: [UInt8]?) -> Bool {
-        let before = value.map { entries.updateValue($0, forKey: key) } ?? entries.removeValue(forKey: key)
-        guard before != value else { return false }
-        if let before { bytes -= key.count + before.count }
-        if let value { bytes += key.count + value.count }
-        return true
     }
 }
 

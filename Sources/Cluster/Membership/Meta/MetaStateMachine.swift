@@ -1,5 +1,6 @@
 package import Buffers
 package import Consensus
+import Mesh
 import Synchronization
 
 /// The cluster's state as the replicated log feeds it.

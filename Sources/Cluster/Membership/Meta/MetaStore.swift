@@ -1,5 +1,6 @@
 import Buffers
 package import Consensus
+package import Mesh
 import Synchronization
 
 /// Changes the cluster's state, from whichever node: on the leader, or through it.

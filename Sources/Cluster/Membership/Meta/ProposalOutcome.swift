@@ -1,3 +1,5 @@
+import Mesh
+
 /// What an attempt to hand a command to a node came to, also as that node tells it another one.
 enum ProposalOutcome: Sendable {
     case answered(sequence: UInt64, [UInt8])

@@ -1,3 +1,5 @@
+import Mesh
+
 /// How far a core's session log reaches.
 package struct SessionLogEnd: Hashable, Sendable {
     /// Raft's term of the last entry; 0 without a Raft log.
@@ -69,9 +71,7 @@ extension MetaState {
     var contentHash: UInt64 {
         var sum = rules.hash
         for (key, value) in configuration { sum &+= metaHash(value.utf8, metaHash(key.utf8)) }
-        for (name, table) in tables {
-            for (key, value) in table.entries { sum &+= metaHash(value, metaHash(key, UInt64(name.rawValue))) }
-        }
+        for (name, table) in tables { sum &+= table.contentHash(seed: UInt64(name.rawValue)) }
         return sum
     }
 }

@@ -1,5 +1,6 @@
 import Buffers
 package import Logging
+package import Mesh
 import Synchronization
 
 /// What a replicant asks a core: everything after what it has.

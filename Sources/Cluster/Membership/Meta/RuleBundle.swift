@@ -1,3 +1,5 @@
+import Mesh
+
 /// The name of a file's content: its SHA-256.
 package struct BlobID: Hashable, Sendable, Comparable, CustomStringConvertible {
     package let bytes: [UInt8]

@@ -1,4 +1,5 @@
 import Buffers
+import Mesh
 import Synchronization
 
 /// Lets a change of the rules go first that keeps losing against others.
@@ -25,13 +26,11 @@ package final class RulePrecedence: Sendable {
     func attach(_ links: any MeshLinks) {
         self.links.withLock { $0 = links }
         links.handle(.rulePrecedence) { [weak self] _, body, reply in
-            let claim = body.withUnsafeBytes { bytes -> (change: UInt64, milliseconds: UInt16)? in
-                var reader = WireReader(bytes)
-                let claim = (reader.integer(UInt64.self), reader.integer(UInt16.self))
-                return reader.hasFailed ? nil : claim
+            var reader = MetaReader(body)
+            guard let change = try? reader.number(), let time = try? reader.raw(2) else {
+                return reply(.failure(.refused("the claim is malformed")))
             }
-            guard let claim else { return reply(.failure(.refused("the claim is malformed"))) }
-            self?.note(claim.change, claim.milliseconds)
+            self?.note(change, UInt16(time[0]) | UInt16(time[1]) << 8)
             reply(.success([]))
         }
     }
@@ -42,11 +41,11 @@ package final class RulePrecedence: Sendable {
         let milliseconds = UInt16(min(Double(Self.longestClaim), max(0, time / .milliseconds(1))))
         note(change, milliseconds)
         guard let links = links.withLock({ $0 }) else { return }
-        let body = OutputBuffer(capacity: 16)
-        body.append(wire: change)
-        body.append(wire: milliseconds)
+        var body = MetaWriter()
+        body.number(change)
+        body.raw([UInt8(milliseconds & 0xFF), UInt8(milliseconds >> 8)])
         for peer in links.peers {
-            links.call(peer.name, method: .rulePrecedence, body: Array(body.bytes), timeoutMilliseconds: 1000) { _ in }
+            links.call(peer.name, method: .rulePrecedence, body: body.bytes, timeoutMilliseconds: 1000) { _ in }
         }
     }
 

@@ -1,3 +1,5 @@
+import Mesh
+
 /// A rule file as somebody read it.
 package struct RuleFileContent: Sendable, Equatable {
     package var path: String

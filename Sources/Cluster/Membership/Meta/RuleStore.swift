@@ -1,4 +1,5 @@
 import Buffers
+package import Mesh
 import Synchronization
 
 /// One owner's complete rule files, to be committed in place of its previous ones.

@@ -1,4 +1,5 @@
 import Buffers
+import Mesh
 import Synchronization
 
 /// Calls other nodes and waits for their answers, until the node stops. Thread-safe; not for an event loop.

@@ -1,5 +1,6 @@
 import Buffers
 import Logging
+import Mesh
 
 /// What every component of a ``ClusterNode`` uses. It refers to no component, and all its members are thread-safe.
 struct ClusterContext: Sendable {

@@ -1,4 +1,5 @@
 import Consensus
+import Mesh
 import Synchronization
 
 /// Handles other members' refusals of this node. A node that was removed, or left out of a recovery, is excluded: it

@@ -1,4 +1,5 @@
 import Consensus
+import Mesh
 import Synchronization
 
 /// On a core, sends replicants the commands or the snapshot that they lack. Thread-safe.

@@ -1,4 +1,5 @@
 import Consensus
+import Mesh
 import Synchronization
 
 /// What a newly elected leader proposes: a barrier, a new cluster's id and level, and its own entry in the member list. Thread-safe.

@@ -1,4 +1,5 @@
 import Consensus
+import Mesh
 import Synchronization
 
 /// Knows the other members, and keeps the mesh and the file of ``KnownMembers`` in line with the state. Thread-safe.

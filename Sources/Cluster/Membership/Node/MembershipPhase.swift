@@ -1,4 +1,5 @@
 import Buffers
+import Mesh
 import Synchronization
 
 /// Who this node is, and whether it is joining, leaving or excluded. Thread-safe.

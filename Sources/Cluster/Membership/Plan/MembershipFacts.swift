@@ -1,4 +1,5 @@
 package import Consensus
+import Mesh
 
 /// The members of one Raft group.
 package struct GroupMembership: Sendable, Equatable {

@@ -1,5 +1,6 @@
 import Buffers
 import Consensus
+import Mesh
 
 /// Sends this node's requests to the leader, by way of a node that it can reach. Thread-safe; every call blocks.
 struct MembershipClient: Sendable {

@@ -1,3 +1,5 @@
+package import Mesh
+
 /// The answer to a ``MembershipRequest``.
 package enum MembershipReply: Sendable, Equatable {
     /// Done, or (to one that asked) possible.

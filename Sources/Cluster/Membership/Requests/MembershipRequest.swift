@@ -1,3 +1,5 @@
+package import Mesh
+
 /// What a node that wants in, or out, tells the leader.
 package enum MembershipRequest: Sendable, Equatable {
     case join(Join)

@@ -1,4 +1,5 @@
 package import Consensus
+import Mesh
 
 /// What one node says of itself to others.
 package struct ClusterNodeStatus: Sendable, Equatable {

@@ -1,5 +1,6 @@
 import Buffers
 import Consensus
+import Mesh
 import Synchronization
 
 /// Tells other nodes this node's status, and puts theirs together into the cluster's status and health. Thread-safe.

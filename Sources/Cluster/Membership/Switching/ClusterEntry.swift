@@ -1,5 +1,6 @@
 import Buffers
 import Logging
+import Mesh
 import Synchronization
 
 /// Moves this node from its own cluster into another: sets its directory aside, asks to be admitted, and waits for the

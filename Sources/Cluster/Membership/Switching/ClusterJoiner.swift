@@ -1,3 +1,5 @@
+import Mesh
+
 /// The steps of a join that an operator or discovery asks for: check both sides, then enter. Thread-safe; blocks.
 struct ClusterJoiner: Sendable {
     let context: ClusterContext

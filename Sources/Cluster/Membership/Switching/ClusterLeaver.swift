@@ -1,3 +1,5 @@
+import Mesh
+
 /// Takes this node out of its cluster. It continues alone, a core with a copy of the rules and settings. Thread-safe; blocks.
 struct ClusterLeaver: Sendable {
     let context: ClusterContext

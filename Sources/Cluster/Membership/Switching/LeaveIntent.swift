@@ -1,4 +1,5 @@
 import Buffers
+import Mesh
 import Synchronization
 
 /// This node's own ``Departure``. It is recorded while a `cluster leave` runs here, and withdrawn when none does, as after

@@ -1,5 +1,6 @@
 import Buffers
 import Consensus
+import Mesh
 
 /// A replicant leaves the member list when it stops, and joins again when it starts.
 ///

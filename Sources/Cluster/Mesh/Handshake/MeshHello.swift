@@ -1,5 +1,5 @@
 /// What a connection is for.
-enum MeshIntent: UInt8, Sendable { case link = 1, guest = 2, stream = 3 }
+package enum MeshIntent: UInt8, Sendable { case link = 1, guest = 2, stream = 3 }
 
 /// What a node says of itself at the beginning of a connection.
 ///
@@ -20,7 +20,7 @@ package struct MeshHello: Sendable, Equatable {
     package var address: String
     /// As of which command of the cluster's state it knows the members: of two nodes that differ over who is one, the higher is right.
     var membersAsOf: UInt64 = 0
-    var intent = MeshIntent.link
+    package var intent = MeshIntent.link
     /// Of a stream: the number of its ``MeshStreamGroup``.
     var group: UInt64 = 0
     /// Counts the connections that this process has opened: of two, the later counts.

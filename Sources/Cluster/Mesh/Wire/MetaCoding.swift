@@ -113,7 +113,13 @@ package struct MetaReader: ~Copyable {
 }
 
 /// FNV-1a over 64 bits, for hashes that are compared between nodes.
-package func metaHash(_ bytes: some Sequence<UInt8>, _ seed: UInt64 = 0xCBF2_9CE4_8422_2325) -> UInt64 {
+///
+/// It is not generic, because its callers are not optimised and would run the loop unspecialised.
+package func metaHash(_ bytes: [UInt8], _ seed: UInt64 = 0xCBF2_9CE4_8422_2325) -> UInt64 { fnv1a(bytes, seed) }
+
+package func metaHash(_ bytes: String.UTF8View, _ seed: UInt64 = metaHash([])) -> UInt64 { fnv1a(bytes, seed) }
+
+private func fnv1a(_ bytes: some Sequence<UInt8>, _ seed: UInt64) -> UInt64 {
     var hash = seed
     for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
     return hash

@@ -1,5 +1,5 @@
 package import Buffers
-import Cluster
+import Mesh
 import RowQueue
 package import Sessions
 package import Storage

@@ -1,7 +1,8 @@
 package import Buffers
-package import Cluster
 import Consensus
 package import Logging
+package import Membership
+package import Mesh
 package import Storage
 import Synchronization
 
@@ -15,7 +16,7 @@ package final class MeshCluster: Sendable {
     }
 
     private let node: ClusterNode
-    private let mesh: Mesh
+    private let mesh: TCPMesh
     private let snapshotBytes: Int?
     private let logger: Logger
     private let files: any FileOperations
@@ -27,7 +28,7 @@ package final class MeshCluster: Sendable {
     ///   - snapshotBytes: of entries, after which Raft takes a snapshot.
     ///   - hasThreads: if false, the owner calls ``poll()``.
     package init(
-        _ node: ClusterNode, mesh: Mesh, snapshotBytes: Int?, logger: Logger,
+        _ node: ClusterNode, mesh: TCPMesh, snapshotBytes: Int?, logger: Logger,
         files: any FileOperations = SystemFiles(), runtime: any Runtime = SystemRuntime(), hasThreads: Bool = true
     ) {
         self.node = node

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Glibc
+import Mesh
 import Storage
 import Synchronization
 

@@ -1,6 +1,6 @@
-import Cluster
 import Consensus
 import Logging
+import Membership
 import Synchronization
 
 /// This core's member of the Raft group `data`, whose members follow the ``MembershipPlan``. Confined to the log's thread.

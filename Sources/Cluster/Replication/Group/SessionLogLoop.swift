@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import Consensus
 import Logging
+import Membership
 import Sessions
 import Storage
 import Synchronization

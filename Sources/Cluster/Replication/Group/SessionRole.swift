@@ -1,5 +1,5 @@
-import Cluster
 import Consensus
+import Membership
 
 /// What a node does in the session log, as follows from its cluster's state. [ADR-0032]
 enum SessionRole: Equatable {

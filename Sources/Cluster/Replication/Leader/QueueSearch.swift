@@ -1,7 +1,7 @@
 import Buffers
-import Cluster
 import Dispatch
 import Glibc
+import Mesh
 import Sessions
 import Storage
 

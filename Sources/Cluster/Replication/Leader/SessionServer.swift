@@ -1,8 +1,8 @@
 import Buffers
-import Cluster
 import Consensus
 import DequeModule
 import Logging
+import Membership
 import Sessions
 import Storage
 

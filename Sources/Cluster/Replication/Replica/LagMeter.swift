@@ -1,4 +1,4 @@
-import Cluster
+import Membership
 
 /// Whether a core's store has caught up with the leader's since it started or was copied. Pure; times are monotonic
 /// milliseconds.

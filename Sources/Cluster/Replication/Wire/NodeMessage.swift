@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Membership
 import Sessions
 
 /// What a node and the leader send each other on the lane `replication`. The first byte is the kind.

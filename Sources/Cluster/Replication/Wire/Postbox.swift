@@ -1,5 +1,5 @@
 import Buffers
-import Cluster
+import Mesh
 
 /// A node, as this one reaches it.
 enum Endpoint: Hashable, Sendable {

@@ -1,6 +1,6 @@
 import Buffers
-import Cluster
 import Consensus
+import Membership
 import Sessions
 
 /// The end of an ``Announcement``.

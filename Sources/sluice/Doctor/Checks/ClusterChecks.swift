@@ -1,6 +1,7 @@
 import Broker
-import Cluster
 import Control
+import Membership
+import Mesh
 
 /// Quorum, links, clocks, readiness and versions, as `cluster status` has measured them.
 enum ClusterChecks {

@@ -1,0 +1,26 @@
+/// What nodes of a cluster can do together: the lowest level of its members counts.
+package enum ClusterFeatures {
+    /// Of this version.
+    package static let level: UInt32 = 8
+    /// The level of version 0.3, the oldest that this version links to. Stored state may be at a lower level, and so is a
+    /// cluster whose nodes of 0.3 have a lower `cluster.feature_level`.
+    package static let oldestSupported: UInt32 = 7
+    /// The state has API accounts, and rules that belong to the API.
+    package static let managementAPI: UInt32 = 6
+    /// The state has the authenticators and authorization sources of the API.
+    package static let accessChains: UInt32 = 7
+    /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.
+    package static let tables: UInt32 = 7
+    /// Links carry reports of the nodes' clocks.
+    static let clusterTime: UInt32 = 8
+    /// The session log numbers QoS 2 flows, and ties rows and delayed messages to them.
+    package static let flowCommands: UInt32 = 8
+    /// A queue of rows may have several partitions, each with its own sender.
+    package static let partitions: UInt32 = 8
+    /// Nodes tell each other their `NodeFacts`.
+    package static let facts: UInt32 = 8
+    /// The state has the members' intents.
+    package static let intents: UInt32 = 8
+    /// Rule files may have schemas, payload declarations and validations.
+    package static let payloads: UInt32 = 8
+}
