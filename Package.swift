@@ -130,11 +130,12 @@ let admin = [
 ]
 
 let config = [
+    module("Config/TableFiles", ["Buffers", "ConfigSchema", "RuleEngine"]),
     module(
         "Config/RuleFiles",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
-            "Sinks", "TLS", "Topics", "CProtobuf", "CZlib",
+            "Sinks", "TLS", "TableFiles", "Topics", "CProtobuf", "CZlib",
         ]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),

@@ -1,12 +1,12 @@
 import Buffers
-import ConfigSchema
-import RuleEngine
+package import ConfigSchema
+package import RuleEngine
 
-/// Reads one table from its rows or from its file.
-struct TableReader {
+/// Reads one table from its rows or from its file. A table may have a million rows, so this module is optimised.
+package struct TableReader {
     /// The first problem ends the reading, since a wrong column or separator would repeat it for each row.
-    struct Refusal: Error {
-        let problem: ConfigProblem
+    package struct Refusal: Error {
+        package let problem: ConfigProblem
     }
 
     private let name: String
@@ -14,29 +14,16 @@ struct TableReader {
     private let key: String
     private let types: [String: TableFields.ColumnType]
 
-    init(_ name: String, _ values: ConfigValues) {
+    package init(_ name: String, _ values: ConfigValues) {
         self.name = name
         self.values = values
         key = values[TableFields.key]
         types = Dictionary(values[TableFields.types].map { ($0.name, $0.value) }) { $1 }
     }
 
-    /// - Parameter parts: see ``AttachedData``.
-    func read(parts: [YAMLNode]) throws(Refusal) -> LookupTable {
-        guard let file = values.node(TableFields.file), let path = AttachedPath.path(file) else {
-            return try read(list: values.node(TableFields.rows) ?? values.node)
-        }
-        guard !parts.isEmpty else {
-            let reason = "it was not sent with the rule file; use sluice rules apply, or write the rows inline"
-            throw refusal(file, "its file \(path) cannot be read: \(reason)")
-        }
-        let bytes: [UInt8]
-        do { bytes = try AttachedData.contents(parts, of: .table) } catch {
-            throw refusal(file, "its file \(path) cannot be read: \(error.reason)")
-        }
-        guard RuleFileFinder.extensions.contains(where: { path.lowercased().hasSuffix(".\($0)") }) else {
-            return try read(csv: bytes, at: path)
-        }
+    /// Reads a YAML or JSON file.
+    /// - Parameter file: the key that names it, for messages.
+    package func read(yaml bytes: [UInt8], at path: String, namedBy file: YAMLNode) throws(Refusal) -> LookupTable {
         var limits = YAMLLimits()
         limits.nodes = 4 * TableFields.maxRows
         let parsed = YAMLParser.parse(SourceFile(name: path, bytes: bytes), limits: limits)
@@ -51,7 +38,7 @@ struct TableReader {
         return try read(list: documents[0])
     }
 
-    private func refusal(_ node: YAMLNode, _ reason: String) -> Refusal {
+    package func refusal(_ node: YAMLNode, _ reason: String) -> Refusal {
         Refusal(problem: node.problem(.badTable, "table \(name): \(reason)"))
     }
 
@@ -63,7 +50,7 @@ struct TableReader {
 
     // MARK: CSV
 
-    private func read(csv bytes: [UInt8], at path: String) throws(Refusal) -> LookupTable {
+    package func read(csv bytes: [UInt8], at path: String) throws(Refusal) -> LookupTable {
         var text: TextFile?
         func refusal(_ failure: TextFailure) -> Refusal {
             Refusal(
@@ -110,7 +97,7 @@ struct TableReader {
 
     // MARK: YAML
 
-    private func read(list: YAMLNode) throws(Refusal) -> LookupTable {
+    package func read(list: YAMLNode) throws(Refusal) -> LookupTable {
         guard let rows = list.items else { throw refusal(list, "its rows must be a list, not \(list.kindInWords)") }
         var names: Set = [key]
         for row in rows {
@@ -134,7 +121,7 @@ struct TableReader {
                 let type = types[column] ?? (column == key ? .string : nil)
                 guard
                     let cell = type.map({ type in node.text.flatMap { Self.cell($0, as: type) } })
-                        ?? RuleTestInput.value(node)
+                        ?? StoredValue(yaml: node)
                 else { throw refusal(node, mismatch(node.text ?? node.kindInWords, column)) }
                 cells.append(cell)
             }

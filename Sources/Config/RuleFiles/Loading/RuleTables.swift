@@ -1,5 +1,6 @@
 import ConfigSchema
 package import RuleEngine
+import TableFiles
 
 package struct TableDefinition: Sendable {
     package let table: LookupTable
@@ -33,12 +34,32 @@ struct RuleTables {
         let content = DefinitionContent(entry.value.canonicalJSON, AttachedData.fingerprint(parts))
         do throws(TableReader.Refusal) {
             let table = try cache.object(for: content) { () throws(TableReader.Refusal) in
-                try TableReader(entry.name, values).read(parts: parts)
+                try Self.table(entry.name, values, parts: parts)
             }
             return TableDefinition(table: table, content: content)
         } catch {
             context.report(error.problem)
             return nil
         }
+    }
+
+    /// - Parameter parts: see ``AttachedData``.
+    private static func table(_ name: String, _ values: ConfigValues, parts: [YAMLNode]) throws(TableReader.Refusal)
+        -> LookupTable
+    {
+        let reader = TableReader(name, values)
+        guard let file = values.node(TableFields.file), let path = AttachedPath.path(file) else {
+            return try reader.read(list: values.node(TableFields.rows) ?? values.node)
+        }
+        guard !parts.isEmpty else {
+            let reason = "it was not sent with the rule file; use sluice rules apply, or write the rows inline"
+            throw reader.refusal(file, "its file \(path) cannot be read: \(reason)")
+        }
+        let bytes: [UInt8]
+        do { bytes = try AttachedData.contents(parts, of: .table) } catch {
+            throw reader.refusal(file, "its file \(path) cannot be read: \(error.reason)")
+        }
+        let isYAML = RuleFileFinder.extensions.contains { path.lowercased().hasSuffix(".\($0)") }
+        return try isYAML ? reader.read(yaml: bytes, at: path, namedBy: file) : reader.read(csv: bytes, at: path)
     }
 }

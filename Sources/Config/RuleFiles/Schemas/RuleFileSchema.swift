@@ -1,5 +1,6 @@
 package import ConfigSchema
 import Sinks
+import TableFiles
 
 /// The JSON Schema of a rule file. The keys of rules, sinks and tests come from their declarations; this file adds the
 /// structure around them, which ``RuleDocuments``, ``ActionSugar`` and ``RootSugar`` read.

@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import TableFiles
 
 /// Makes an event of a test's input: what is not given has a fixed value, so that a test's result never changes.
 enum RuleTestInput {
@@ -41,7 +42,7 @@ enum RuleTestInput {
                     entry.key.problem(.unknownKey, "\(event.rawValue) has no column \"\(entry.name)\"", hint: hint))
                 continue
             }
-            columns[entry.name] = value(entry.value, isWord: isWord(entry.name, of: event))
+            columns[entry.name] = StoredValue(yaml: entry.value, isWord: isWord(entry.name, of: event))
         }
         if let written = node["payload"], event.columns.contains("payload") {
             let format = typed.format(of: columns)
@@ -112,13 +113,13 @@ enum RuleTestInput {
 
     static func fixedColumns(of event: EventName, _ now: Int64, source: String? = nil) -> [String: StoredValue] {
         let milliseconds = StoredValue.integer(Int(now / 1_000_000))
-        let noProperties = StoredValue.object(members(["User-Property": .object([])]))
+        let noProperties = StoredValue(members: ["User-Property": .object([])])
         let fixed: [String: StoredValue] = [
             "id": text("0005F0E0A0B0C0D0E0F0A1B2C3D4E5F6"), "clientid": text("test"), "username": .undefined,
             "payload": text(""),
             "peerhost": text("127.0.0.1"), "peername": text("127.0.0.1:50000"), "sockname": text("127.0.0.1:1883"),
             "topic": text(defaultTopic), "qos": .integer(0),
-            "flags": .object(members(["dup": .boolean(false), "retain": .boolean(false)])),
+            "flags": StoredValue(members: ["dup": .boolean(false), "retain": .boolean(false)]),
             "pub_props": noProperties, "client_attrs": .object([]),
             "publish_received_at": milliseconds, "connected_at": milliseconds, "disconnected_at": milliseconds,
             "from_clientid": text("test"), "from_username": .undefined, "proto_name": text("MQTT"),
@@ -172,11 +173,12 @@ enum RuleTestInput {
         }
         if let entries = node["user_properties"]?.entries {
             let pairs = entries.map { entry in
-                StoredValue.object(members(["key": text(entry.name), "value": text(entry.value.text ?? "")]))
+                StoredValue(members: ["key": text(entry.name), "value": text(entry.value.text ?? "")])
             }
             let properties = Dictionary(entries.map { ($0.name, text($0.value.text ?? "")) }) { $1 }
-            columns["pub_props"] = .object(
-                members(["User-Property": .object(members(properties)), "User-Property-Pairs": .array(pairs)]))
+            columns["pub_props"] = StoredValue(members: [
+                "User-Property": StoredValue(members: properties), "User-Property-Pairs": .array(pairs),
+            ])
         }
     }
 
@@ -193,28 +195,6 @@ enum RuleTestInput {
             }
         }
         return text(node.text ?? node.json)
-    }
-
-    static func value(_ node: YAMLNode, isWord: Bool = false) -> StoredValue {
-        switch node.content {
-        case .sequence(let items): return .array(items.map { value($0) })
-        case .mapping(let entries):
-            return .object(members(Dictionary(entries.map { ($0.name, value($0.value)) }) { $1 }))
-        case .scalar(let text):
-            switch node.scalar {
-            case .null: return .null
-            case .bool(let value): return .boolean(value)
-            case .int(let value): return .integer(Int(value))
-            case .bigInteger(let digits): return StoredValue(integer: digits)
-            case .float(let value) where value.isFinite: return .float(value.bitPattern)
-            default: return isWord ? word(text) : self.text(text)
-            }
-        }
-    }
-
-    static func members(_ values: [String: StoredValue]) -> [StoredMember] {
-        values.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
-            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }
 
     private static func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }

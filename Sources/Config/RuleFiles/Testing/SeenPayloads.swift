@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import TableFiles
 import Topics
 
 /// Reads the bodies and payloads that a test has seen, so that they can be compared with the YAML that it expects.
@@ -45,7 +46,7 @@ struct SeenPayloads {
         }
         // A test need not write what decoding adds, such as the zeros of a protobuf message.
         let isSameMessage = (try? format.value(of: format.bytes(of: node))) == decoded
-        return isSameMessage ? RuleTestInput.value(node) : decoded
+        return isSameMessage ? StoredValue(yaml: node) : decoded
     }
 
     /// The object or array that the bytes stand for; nil for anything else.

@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import TableFiles
 
 /// Compares what came with what a test wants. Wanted values may be matchers: `{$gt: 40}`, `{$regex: …}`, `{$any: true}`,
 /// `{$type: number}`.
@@ -103,7 +104,7 @@ struct ValueMatcher {
             }
             fits = text.firstMatch(of: regex) != nil
         default:
-            guard let bound = Self.number(RuleTestInput.value(entry.value)), let number = Self.number(actual) else {
+            guard let bound = Self.number(StoredValue(yaml: entry.value)), let number = Self.number(actual) else {
                 return differs(entry.value, actual, path)
             }
             switch entry.name {

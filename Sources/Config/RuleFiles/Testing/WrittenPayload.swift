@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import RuleEngine
+import TableFiles
 
 /// Converts between the payloads of a binary format and the YAML or JSON that people write for them.
 struct WrittenPayload {
@@ -92,9 +93,9 @@ struct WrittenPayload {
             let members = entries.map { entry in
                 (entry.name, isBytes ? .string(Array((entry.value.text ?? "").utf8)) : value(entry.value))
             }
-            return .object(RuleTestInput.members(Dictionary(members) { $1 }))
+            return StoredValue(members: Dictionary(members) { $1 })
         }
-        guard case .float(let number)? = node.scalar, !number.isFinite else { return RuleTestInput.value(node) }
+        guard case .float(let number)? = node.scalar, !number.isFinite else { return StoredValue(yaml: node) }
         return .string(Array((number.isNaN ? "NaN" : number > 0 ? "Infinity" : "-Infinity").utf8))
     }
 
