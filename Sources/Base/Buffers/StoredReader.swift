@@ -1,4 +1,5 @@
-/// Reads a little-endian record field by field. Reading past the end yields zeros and sets ``hasFailed``.
+/// Reads a stored or received record field by field. Integers are little-endian, except for ``bigEndian(_:)``. Reading
+/// past the end yields zeros and sets ``hasFailed``.
 public struct StoredReader {
     @usableFromInline let bytes: Bytes
     @usableFromInline var position = 0
@@ -7,6 +8,8 @@ public struct StoredReader {
     @inlinable public init(_ bytes: Bytes) { self.bytes = bytes }
 
     @inlinable public var isAtEnd: Bool { hasFailed || position == bytes.count }
+    /// Whether all bytes have been read, and none was missing.
+    @inlinable public var isComplete: Bool { !hasFailed && position == bytes.count }
     @inlinable public var rest: Bytes { Bytes(rebasing: bytes[position...]) }
 
     @inlinable public mutating func byte() -> UInt8 { integer(UInt8.self) }
@@ -17,6 +20,11 @@ public struct StoredReader {
         let part = take(MemoryLayout<T>.size)
         guard part.count == MemoryLayout<T>.size else { return 0 }
         return T(littleEndian: part.loadUnaligned(as: type))
+    }
+
+    @inlinable @inline(__always)
+    public mutating func bigEndian<T: FixedWidthInteger & BitwiseCopyable>(_ type: T.Type) -> T {
+        integer(type).byteSwapped
     }
 
     @inlinable @inline(__always)

@@ -41,7 +41,7 @@ package struct ClockReport: Equatable {
 
     /// Nil if a field is missing or out of range.
     package init?(decoding bytes: Bytes) {
-        var reader = WireReader(bytes)
+        var reader = StoredReader(bytes)
         let fields = (0..<6).map { _ in reader.integer(Int64.self) }
         guard !reader.hasFailed, fields.allSatisfy((0...Self.maxTime).contains) else { return nil }
         self.init(

@@ -35,18 +35,18 @@ package enum ExclusiveMessage: Sendable, Equatable {
         switch self {
         case .claim(let number, let client, let time, let filters):
             buffer.append(ExclusiveBatch.claim.rawValue)
-            buffer.append(wire: number)
-            buffer.append(wire: time)
+            buffer.append(littleEndian: number)
+            buffer.append(littleEndian: time)
             buffer.append(wireText: client.text)
             for filter in filters { buffer.append(wireText: filter.text) }
         case .answer(let number, let refused):
             buffer.append(ExclusiveBatch.answer.rawValue)
-            buffer.append(wire: number)
+            buffer.append(littleEndian: number)
             for filter in refused { buffer.append(wireText: filter.text) }
         case .held(let holds):
             buffer.append(ExclusiveBatch.held.rawValue)
             for hold in holds {
-                buffer.append(wire: hold.time)
+                buffer.append(littleEndian: hold.time)
                 buffer.append(wireText: hold.client.text)
                 buffer.append(wireText: hold.filter.text)
             }
@@ -62,22 +62,22 @@ package enum ExclusiveMessage: Sendable, Equatable {
 
     /// - Returns: nil when these are not the bytes of such a message.
     package init?(_ batch: Bytes) {
-        var reader = WireReader(batch)
+        var reader = StoredReader(batch)
         switch ExclusiveBatch(rawValue: reader.byte()) {
         case .claim:
             let number = reader.integer(UInt64.self)
             let time = reader.integer(UInt64.self)
-            let client = ByteString(reader.text())
+            let client = ByteString(reader.wireText())
             self = .claim(number, client: client, time: time, filters: Self.filters(&reader))
         case .answer:
             let number = reader.integer(UInt64.self)
             self = .answer(number, refused: Self.filters(&reader))
         case .held:
             var holds: [ExclusiveHold] = []
-            while reader.remaining > 0, !reader.hasFailed {
+            while !reader.isAtEnd {
                 let time = reader.integer(UInt64.self)
-                let client = ByteString(reader.text())
-                holds.append(ExclusiveHold(filter: ByteString(reader.text()), client: client, time: time))
+                let client = ByteString(reader.wireText())
+                holds.append(ExclusiveHold(filter: ByteString(reader.wireText()), client: client, time: time))
             }
             self = .held(holds)
         default: return nil
@@ -85,9 +85,9 @@ package enum ExclusiveMessage: Sendable, Equatable {
         guard reader.isComplete else { return nil }
     }
 
-    private static func filters(_ reader: inout WireReader) -> [ByteString] {
+    private static func filters(_ reader: inout StoredReader) -> [ByteString] {
         var filters: [ByteString] = []
-        while reader.remaining > 0, !reader.hasFailed { filters.append(ByteString(reader.text())) }
+        while !reader.isAtEnd { filters.append(ByteString(reader.wireText())) }
         return filters
     }
 }
@@ -96,10 +96,10 @@ extension OutputBuffer {
     /// At most 65,535 bytes, as client identifiers and filters are.
     fileprivate func append(wireText text: String) {
         var text = text
-        text.withUTF8 { append(countedBytes: Bytes($0)) }
+        text.withUTF8 { append(shortCounted: Bytes($0)) }
     }
 }
 
-extension WireReader {
-    fileprivate mutating func text() -> String { String(decoding: counted(), as: UTF8.self) }
+extension StoredReader {
+    fileprivate mutating func wireText() -> String { String(decoding: shortCounted(), as: UTF8.self) }
 }

@@ -147,14 +147,14 @@ package struct RetainedReplica {
     package func digest(wall: Int64) -> OutputBuffer {
         let batch = OutputBuffer(capacity: 16 + 8 * Self.bucketCount)
         batch.append(StateBatch.retainedDigest.rawValue)
-        batch.append(wire: wall)
-        for sum in sums { batch.append(wire: sum) }
+        batch.append(littleEndian: wall)
+        for sum in sums { batch.append(littleEndian: sum) }
         return batch
     }
 
     /// - Returns: the buckets that are not the same here; nil when the bytes are no digest.
     package mutating func differences(from digest: Bytes, wall: Int64) -> [Int]? {
-        var reader = WireReader(digest)
+        var reader = StoredReader(digest)
         guard StateBatch(rawValue: reader.byte()) == .retainedDigest else { return nil }
         let (ahead, overflows) = wall.subtractingReportingOverflow(reader.integer(Int64.self))
         var different: [Int] = []

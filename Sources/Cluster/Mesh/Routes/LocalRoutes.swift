@@ -80,7 +80,7 @@ package struct LocalRoutes {
     package mutating func takeDelta() -> OutputBuffer? {
         let batch = OutputBuffer(capacity: 1024)
         batch.append(StateBatch.routeDelta.rawValue)
-        batch.append(wire: version)
+        batch.append(littleEndian: version)
         let header = batch.count
         while batch.count < RouteCodec.batchBytes, let place = changed.popLast() {
             guard let entry = entries[place] else { continue }
@@ -117,8 +117,8 @@ package struct LocalRoutes {
         lastDump &+= 1
         let batch = OutputBuffer(capacity: 64)
         batch.append(StateBatch.routeDumpBegin.rawValue)
-        batch.append(wire: lastDump)
-        batch.append(wire: version)
+        batch.append(littleEndian: lastDump)
+        batch.append(littleEndian: version)
         return (Dump(number: lastDump), batch)
     }
 
@@ -128,13 +128,13 @@ package struct LocalRoutes {
         guard dump.next < entries.count else {
             dump.isFinished = true
             batch.append(StateBatch.routeDumpEnd.rawValue)
-            batch.append(wire: dump.number)
-            batch.append(wire: version)
-            batch.append(wire: hash)
+            batch.append(littleEndian: dump.number)
+            batch.append(littleEndian: version)
+            batch.append(littleEndian: hash)
             return batch
         }
         batch.append(StateBatch.routeDumpChunk.rawValue)
-        batch.append(wire: dump.number)
+        batch.append(littleEndian: dump.number)
         while dump.next < entries.count, batch.count < RouteCodec.batchBytes {
             if let entry = entries[dump.next], let told = entry.told { RouteCodec.append(entry.key, told, to: batch) }
             dump.next += 1
@@ -145,8 +145,8 @@ package struct LocalRoutes {
     /// What another node compares its copy with; see ``PeerRoutes/compare(with:)``.
     package var summary: [UInt8] {
         let batch = OutputBuffer(capacity: 32)
-        batch.append(wire: version)
-        batch.append(wire: hash)
+        batch.append(littleEndian: version)
+        batch.append(littleEndian: hash)
         return Array(batch.bytes)
     }
 }

@@ -54,13 +54,13 @@ package struct PeerRoutes {
     /// - Parameter changes: gets what becomes different by it, in order.
     package mutating func apply(_ batch: Bytes, changes: inout [RouteChange]) -> Outcome {
         guard batch.count <= RouteCodec.largestBatch else { return .malformed }
-        var reader = WireReader(batch)
+        var reader = StoredReader(batch)
         let outcome = apply(&reader, &changes)
         if outcome == .applied { progress += 1 }
         return outcome
     }
 
-    private mutating func apply(_ reader: inout WireReader, _ changes: inout [RouteChange]) -> Outcome {
+    private mutating func apply(_ reader: inout StoredReader, _ changes: inout [RouteChange]) -> Outcome {
         switch StateBatch(rawValue: reader.byte()) {
         case .routeDelta: return applyDelta(&reader, &changes)
         case .routeDumpBegin: return beginDump(&reader)
@@ -78,7 +78,7 @@ package struct PeerRoutes {
 
     /// - Parameter summary: what that node's ``LocalRoutes/summary`` says.
     package mutating func compare(with summary: Bytes) -> Comparison {
-        var reader = WireReader(summary)
+        var reader = StoredReader(summary)
         let version = reader.integer(UInt64.self)
         let hash = reader.integer(UInt64.self)
         guard reader.isComplete else { return .unknown }
@@ -102,7 +102,7 @@ package struct PeerRoutes {
 
     // MARK: Batches
 
-    private mutating func applyDelta(_ reader: inout WireReader, _ changes: inout [RouteChange]) -> Outcome {
+    private mutating func applyDelta(_ reader: inout StoredReader, _ changes: inout [RouteChange]) -> Outcome {
         let from = reader.integer(UInt64.self)
         guard let records = Self.records(&reader, removing: true) else { return .malformed }
         guard hasBegun, !awaitsDump else { return .ignored }
@@ -115,7 +115,7 @@ package struct PeerRoutes {
         return .applied
     }
 
-    private mutating func beginDump(_ reader: inout WireReader) -> Outcome {
+    private mutating func beginDump(_ reader: inout StoredReader) -> Outcome {
         let number = reader.integer(UInt32.self)
         let version = reader.integer(UInt64.self)
         guard reader.isComplete else { return .malformed }
@@ -127,7 +127,7 @@ package struct PeerRoutes {
         return .applied
     }
 
-    private mutating func applyChunk(_ reader: inout WireReader, _ changes: inout [RouteChange]) -> Outcome {
+    private mutating func applyChunk(_ reader: inout StoredReader, _ changes: inout [RouteChange]) -> Outcome {
         let number = reader.integer(UInt32.self)
         guard let records = Self.records(&reader, removing: false) else { return .malformed }
         guard let dump, number == dump, !awaitsDump else { return .ignored }
@@ -135,7 +135,7 @@ package struct PeerRoutes {
         return .applied
     }
 
-    private mutating func endDump(_ reader: inout WireReader, _ changes: inout [RouteChange]) -> Outcome {
+    private mutating func endDump(_ reader: inout StoredReader, _ changes: inout [RouteChange]) -> Outcome {
         let number = reader.integer(UInt32.self)
         let version = reader.integer(UInt64.self)
         let hash = reader.integer(UInt64.self)
@@ -152,9 +152,9 @@ package struct PeerRoutes {
         return .applied
     }
 
-    private static func records(_ reader: inout WireReader, removing: Bool) -> [RouteChange]? {
+    private static func records(_ reader: inout StoredReader, removing: Bool) -> [RouteChange]? {
         var records: [RouteChange] = []
-        while reader.remaining > 0 {
+        while !reader.isAtEnd {
             guard let record = RouteCodec.read(&reader), removing || record.value != nil else { return nil }
             records.append(record)
         }

@@ -110,14 +110,14 @@ enum RouteCodec {
                     buffer.append(variable: value.online)
                     buffer.append(variable: value.stored)
                 }
-                buffer.append(countedBytes: group)
+                buffer.append(shortCounted: group)
             }
-            buffer.append(countedBytes: filter)
+            buffer.append(shortCounted: filter)
         }
     }
 
     /// - Returns: nil when it is no entry that a node may have.
-    static func read(_ reader: inout WireReader) -> RouteChange? {
+    static func read(_ reader: inout StoredReader) -> RouteChange? {
         let flags = reader.byte()
         guard flags & ~Flag.all == 0 else { return nil }
         let isRemoved = flags & Flag.removed != 0
@@ -132,10 +132,10 @@ enum RouteCodec {
                     return nil
                 }
             }
-            group = reader.counted()
+            group = reader.shortCounted()
             guard isGroup(group) else { return nil }
         }
-        let filter = reader.counted()
+        let filter = reader.shortCounted()
         guard !reader.hasFailed, TopicSyntax.isFilter(filter) else { return nil }
         return RouteChange(key: RouteKey(filter: filter, group: group), value: isRemoved ? nil : value)
     }

@@ -1,27 +1,7 @@
 import Buffers
 
-/// Reads what another node sent, field by field. What is beyond the end reads as nothing and is remembered, so that a
-/// length from outside never leads anywhere.
-struct WireReader {
-    private let bytes: Bytes
-    private(set) var position = 0
-    private(set) var hasFailed = false
-
-    init(_ bytes: Bytes) { self.bytes = bytes }
-
-    var remaining: Int { bytes.count - position }
-    /// Everything has been read and nothing was missing.
-    var isComplete: Bool { !hasFailed && remaining == 0 }
-
-    mutating func byte() -> UInt8 { integer(UInt8.self) }
-
-    /// Little-endian.
-    mutating func integer<T: FixedWidthInteger & BitwiseCopyable>(_ type: T.Type) -> T {
-        let part = take(MemoryLayout<T>.size)
-        guard part.count == MemoryLayout<T>.size else { return 0 }
-        return T(littleEndian: part.loadUnaligned(as: type))
-    }
-
+// The field types that only messages between nodes have.
+extension StoredReader {
     /// Seven bits a byte, the low ones first; at most 32 bits.
     mutating func variable() -> UInt32 {
         var value: UInt64 = 0
@@ -38,26 +18,10 @@ struct WireReader {
     }
 
     /// A count of two bytes, then so many bytes.
-    mutating func counted() -> Bytes { take(Int(integer(UInt16.self))) }
-
-    mutating func take(_ count: Int) -> Bytes {
-        guard count >= 0, count <= remaining else {
-            hasFailed = true
-            return Bytes(start: nil, count: 0)
-        }
-        defer { position += count }
-        return Bytes(rebasing: bytes[position..<(position + count)])
-    }
+    mutating func shortCounted() -> Bytes { take(Int(integer(UInt16.self))) }
 }
 
 extension OutputBuffer {
-    /// Little-endian, as ``WireReader`` reads.
-    func append<T: FixedWidthInteger & BitwiseCopyable>(wire value: T) {
-        reserve(MemoryLayout<T>.size)
-        writePointer.storeBytes(of: value.littleEndian, as: T.self)
-        advance(MemoryLayout<T>.size)
-    }
-
     func append(variable value: UInt32) {
         var rest = value
         while rest >= 0x80 {
@@ -68,8 +32,8 @@ extension OutputBuffer {
     }
 
     /// At most 65,535 bytes.
-    func append(countedBytes bytes: Bytes) {
-        append(wire: UInt16(clamping: bytes.count))
+    func append(shortCounted bytes: Bytes) {
+        append(littleEndian: UInt16(clamping: bytes.count))
         append(bytes)
     }
 }
