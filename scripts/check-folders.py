@@ -66,6 +66,7 @@ LAYERS = {
         "Deliveries",
         "Ends",
         "Contract",
+        "Sources",
         "Scheduling",
         "Intake",
         "Successors",

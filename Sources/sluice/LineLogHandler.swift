@@ -1,10 +1,10 @@
 import Access
+import Buffers
 import FoundationEssentials
 import Glibc
 import JSONTree
 import Logging
 import NodeConfig
-import RowQueue
 
 /// One line on standard error for each event, as `log.format` says.
 struct LineLogHandler: LogHandler {

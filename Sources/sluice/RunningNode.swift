@@ -1,5 +1,6 @@
 import Access
 import Broker
+import Buffers
 import ConfigSchema
 import Control
 import FoundationEssentials
@@ -10,7 +11,6 @@ import Management
 import Mesh
 import NodeConfig
 import Replication
-import RowQueue
 import ServiceLifecycle
 import Synchronization
 import UnixSignals

@@ -1,5 +1,6 @@
 import Archive
 import Buffers
+import RowQueue
 import RuleEngine
 import TestSupport
 import Testing

@@ -6,6 +6,7 @@ import Dispatch
 import Dispatcher
 import Glibc
 import RuleEngine
+import RuleSets
 import Sinks
 import Synchronization
 

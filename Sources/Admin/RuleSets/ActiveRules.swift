@@ -1,3 +1,4 @@
+package import Broker
 package import Dispatcher
 package import Logging
 package import NodeConfig
@@ -80,11 +81,8 @@ package final class ActiveRules: Sendable {
     }
 
     package let runtime: SinkRuntime
-    private let distributor: RuleDistributor
-    private let activator: RuleActivator
-    private let ruleState: StateService
+    private let node: RuleHost
     private let sources: SourceService
-    private let certificateAlarms: CertificateAlarms
     private let rowSizes: RowSizeCheck
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
@@ -92,30 +90,25 @@ package final class ActiveRules: Sendable {
     private let state = Guarded(State())
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
-        let node = broker.core
+        node = RuleHost(broker, deadLetters: options.deadLetters)
         adapt = options.adapt
         self.logger = logger
-        distributor = node.rules
-        activator = RuleActivator(node)
-        ruleState = node.state
-        sources = node.sources
-        certificateAlarms = node.certificateAlarms
+        sources = SourceService(node, runtime: broker.runtime, logger: logger)
+        broker.stopSources { [sources] in sources.stop() }
         rowSizes = RowSizeCheck(maxPacketSize: node.maxPacketSize, logger: logger)
         rowSizes.check(options.deadLetters)
-        DeadLetterOutlets.apply(options.deadLetters, to: node)
-        node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
-            queues: node.queues, publish: SinkPublisher.make(for: node.rules),
+            queues: node.queues, publish: node.publisher,
             poller: broker.hasThreads ? nil : NoPoller(),
             logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
-        environment.nodeName = node.services.name
+        environment.nodeName = broker.name
         environment.runtime = broker.runtime
         environment.largestRowBytes = rowSizes.largestRowBytes
-        environment.setAlarm = { [alarms = node.alarms] name, message in
+        environment.setAlarm = { [alarms = broker.alarms] name, message in
             if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }
         }
-        environment.mqttSessions = node.sources.sessions
+        environment.mqttSessions = sources.sessions
         self.environment = environment
     }
 
@@ -138,12 +131,13 @@ package final class ActiveRules: Sendable {
         try state.withLock { state in
             Result { () throws(SinkFailure) in
                 var changes = Changes()
-                try activator.prepare(loaded)
+                if loaded.definition.rules.contains(where: { $0.state != nil }) { try node.activator.prepareState() }
                 let plan = plan(loaded, generation, reusing: state.plan)
                 let sinks = try prepare(plan, &state.prepared, mayFail, &changes.failures)
                 var manifest = plan.manifest
                 let version = RuleSetVersion(clusterID: manifest.clusterID, generation: manifest.generation)
-                activator.drainRemovedRules(before: loaded, version)
+                let outline = Self.outline(of: loaded)
+                node.activator.drainRemovedRules(before: outline, version)
                 manifest.time = runtime.queues.runtime.read().wall
                 changes.backlog = runtime.queues.preview(manifest)
                 let bridges = BridgePlan(loaded.definition).sessions
@@ -163,20 +157,15 @@ package final class ActiveRules: Sendable {
                 state.rules = RuleBuilder(
                     loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs,
                     letters: runtime.queues.deadLetters.rules
-                ) { [log = ruleState.log] in StateChannel($0, version: version, log: log) }
+                ) { [log = node.state.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
-                let checks = InstalledCheck.all(
-                    loaded.definition.payloads.declarations, loaded.definition.validations,
-                    replacing: distributor.active.checks)
-                activator.activate(
-                    RuleSnapshot(
-                        rules: state.rules, checks: checks,
-                        generation: generation.map { Int($0.number) } ?? state.installs),
-                    of: loaded, version, installed: { installation.confirmEdits() }, drained: { installation.confirm() }
-                )
+                node.activator.activate(
+                    state.rules, validations: loaded.definition.validations,
+                    generation: generation.map { Int($0.number) } ?? state.installs, of: outline, version,
+                    installed: { installation.confirmEdits() }, drained: { installation.confirm() })
                 sources.install(
                     loaded.definition.sources, bridges, sinks: runtime, dataDirectory: environment.dataDirectory)
-                certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
+                node.certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
                 for change in changes.backlog {
                     logger.notice(
                         "A rule change affects queued rows.", metadata: ["sink.change": "\(change.description)"]
@@ -192,6 +181,13 @@ package final class ActiveRules: Sendable {
     package func preview(_ load: () -> LoadedRules) -> [BacklogChange] {
         guard runtime.queues.hasRows else { return [] }
         return runtime.queues.preview(plan(load(), nil, reusing: state.withLock { $0.plan }).manifest)
+    }
+
+    private static func outline(of loaded: LoadedRules) -> RuleSetOutline {
+        RuleSetOutline(
+            rules: Set(loaded.definition.rules.map(\.id)),
+            brokenRules: Set(loaded.broken.keys.filter { $0.hasPrefix("rule:") }.map { String($0.dropFirst(5)) }),
+            actions: Set(loaded.definition.actions.map(\.id)), resources: loaded.definition.resources)
     }
 
     /// Without a cluster, the clock orders the rule sets across restarts.
@@ -232,7 +228,7 @@ package final class ActiveRules: Sendable {
     // MARK: Status
 
     /// Makes the counters include every message that was acknowledged before the call. Blocks for a tick of each shard.
-    package func settle() { distributor.settle() }
+    package func settle() { node.settle() }
 
     package var undelivered: Undelivered {
         settle()
@@ -255,27 +251,25 @@ package final class ActiveRules: Sendable {
     package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }
 
     /// By rule, what a trace record has for its SQL.
-    package var sqlVersions: [String: String] {
-        Dictionary(distributor.active.rules.map { ($0.id, $0.sqlVersion) }) { $1 }
-    }
+    package var sqlVersions: [String: String] { node.sqlVersions }
 
     /// Blocks.
     /// - Returns: nil unless this node leads the session log.
     package func stateStatus(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
-        ruleState.status(of: ruleID, key: key, limit: limit)
+        node.state.status(of: ruleID, key: key, limit: limit)
     }
 
     /// Blocks. See ``StateService/place(of:isMessage:in:)``.
     package func statePlace(of id: StateTraceID, isMessage: Bool, in ruleID: String) -> StatePlace? {
-        ruleState.place(of: id, isMessage: isMessage, in: ruleID)
+        node.state.place(of: id, isMessage: isMessage, in: ruleID)
     }
 
     /// Blocks. See ``StateService/forget(_:of:)``.
-    package func forget(_ key: String, of ruleID: String) -> ForgetOutcome { ruleState.forget(key, of: ruleID) }
+    package func forget(_ key: String, of ruleID: String) -> ForgetOutcome { node.state.forget(key, of: ruleID) }
 
     /// In the order of the files.
-    package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }
+    package var ruleStatuses: [RuleStatus] { node.ruleStatuses }
 
     /// The declarations, and then the validations.
-    package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }
+    package var checkStatuses: [CheckStatus] { node.checkStatuses }
 }

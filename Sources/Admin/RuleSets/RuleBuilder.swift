@@ -1,9 +1,9 @@
+import Broker
 import Dispatcher
 import RowQueue
 import RuleEngine
 import RuleFiles
 import RuleState
-import Sinks
 
 /// Connects rule definitions to running sinks.
 struct RuleBuilder {
@@ -104,12 +104,26 @@ struct RuleBuilder {
             letters.append(letter)
             keys.append(key(of: item))
         }
-        var installed = definition
-        installed.compiled = definition.compiled.selecting(RowPaths(readBy: definition, sinks: sinkDefinitions))
         return InstalledRule(
-            installed, actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
+            settings(of: definition), actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
             deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
             actionKeys: keys, letters: RuleLetterBudget(letterStore), contentHash: content)
+    }
+
+    private func settings(of rule: RuleDefinition) -> RuleSettings {
+        var settings = RuleSettings(
+            id: rule.id, compiled: rule.compiled.selecting(RowPaths(readBy: rule, sinks: sinkDefinitions)),
+            sql: rule.sql, payloadEncoding: rule.payloadEncoding)
+        settings.name = rule.name
+        settings.description = rule.description
+        settings.origin = rule.origin.description
+        settings.writtenSQL = rule.writtenSQL
+        settings.isEnabled = rule.isEnabled
+        settings.maximumHops = rule.maximumHops
+        settings.undefinedAs = rule.undefinedAs
+        settings.consumes = rule.consumes
+        settings.isTopicArchive = rule.isTopicArchive
+        return settings
     }
 
     private func key(of action: RuleActionUse) -> ActionKey {

@@ -1,3 +1,4 @@
+import Broker
 import Dispatcher
 import RowQueue
 import RuleEngine

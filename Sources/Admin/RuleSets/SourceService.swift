@@ -1,7 +1,7 @@
+import Broker
 import Buffers
 import Dispatcher
 import Logging
-import RowQueue
 import RuleFiles
 import Sinks
 
@@ -23,23 +23,19 @@ final class SourceService: Sendable {
     private struct State {
         var definitions: [SourceDefinition] = []
         /// Made when the first session is planned, like the next.
-        var router: SourceRouter?
+        var router: (any SourceHost)?
         var history: SourceHistory?
         var isStopped = false
     }
 
     let sessions = MQTTSessions()
-    private let rules: RuleDistributor
-    private let alarms: AlarmTable
-    private let log: SharedRowLog?
+    private let node: RuleHost
     private let runtime: any Runtime
     private let logger: Logger
     private let state = Guarded(State())
 
-    init(_ rules: RuleDistributor, alarms: AlarmTable, log: SharedRowLog?, runtime: any Runtime, logger: Logger) {
-        self.rules = rules
-        self.alarms = alarms
-        self.log = log
+    init(_ node: RuleHost, runtime: any Runtime, logger: Logger) {
+        self.node = node
         self.runtime = runtime
         self.logger = logger
     }
@@ -64,10 +60,7 @@ final class SourceService: Sendable {
             state.history = history
             let router =
                 state.router
-                ?? SourceRouter(
-                    rules: rules, sinks: sinks, reporter: SourceReporter(alarms, runtime: runtime, logger: logger),
-                    log: log,
-                    nodeInstance: history.instance, reads: runtime.makeQueue("sources"), logger: logger)
+                ?? node.makeSourceHost(sinks: sinks, nodeInstance: history.instance, logger: logger)
             state.router = router
             sessions.install(plans, host: router, filters: history.filters(of:))
         }
@@ -83,7 +76,7 @@ final class SourceService: Sendable {
 
     /// The sources that some node connects, and that have a client certificate.
     var certificateUsers: [CertificateUser] {
-        let read = rules.active.bySource
+        let read = node.readers
         return state.withLock { $0.definitions }.filter { $0.source.isEnabled && read[$0.id] != nil }.compactMap {
             definition in
             definition.source.clientCertificateFile.map { CertificateUser("source:\(definition.id)", .file($0)) }
@@ -92,7 +85,7 @@ final class SourceService: Sendable {
 
     /// By id.
     var statuses: [SourceStatus] {
-        let read = rules.active.bySource
+        let read = node.readers
         return state.withLock { $0.definitions }.sorted { $0.id < $1.id }.map { definition in
             let status = sessions.status(ofSource: definition.id)
             let stop =
@@ -103,7 +96,7 @@ final class SourceService: Sendable {
                 status: stop == nil ? (status?.state ?? .standby).rawValue : "stopped",
                 reason: stop ?? status?.reason,
                 received: status?.received ?? 0, dropped: status?.dropped ?? 0, lostSessions: status?.lostSessions ?? 0,
-                rules: read[definition.id]?.map(\.id) ?? [])
+                rules: read[definition.id] ?? [])
         }
     }
 }

@@ -2,7 +2,6 @@ import Buffers
 package import Dispatcher
 import RowQueue
 package import RuleEngine
-import Sinks
 
 /// Gives archived messages to a rule or to a sink, as if they had just been published, and a replay's results to a rule's
 /// actions. Subscribers do not see the messages. [ADR-0053]
@@ -99,7 +98,7 @@ package struct MessageReplayer: Sendable {
     /// Whether the target is an enabled rule of its kind, or a sink, that does not write to an archive.
     package func isValid(_ target: Target) -> Bool {
         switch target {
-        case .sink(let worker): worker.type != ArchiveSink.typeName
+        case .sink(let worker): worker.archiveKey == 0
         case .rule, .actions: !rules(target).isEmpty
         case .allRules: true
         }
@@ -140,7 +139,7 @@ package struct MessageReplayer: Sendable {
                 case .allRules: rule.state == nil
                 case .sink: false
                 }
-            return isWanted && rule.isEnabled && !rule.workers.contains { $0.type == ArchiveSink.typeName }
+            return isWanted && rule.isEnabled && !rule.workers.contains { $0.archiveKey != 0 }
         }
     }
 
@@ -178,13 +177,14 @@ package struct MessageReplayer: Sendable {
     }
 
     /// Blocks until the rows are committed; not for a shard's thread.
-    package func replay(_ results: [ReplayedResult], toActionsOf id: String) throws(Failure) -> Receipt {
+    /// - Parameter makeReader: called on the shard.
+    package func replay(_ results: [ReplayedResult], toActionsOf id: String, makeReader: @escaping @Sendable () -> ReplayedResult.LineReader) throws(Failure) -> Receipt {
         let target = Target.actions(ruleID: id)
         guard let rule = rules(target).first else { throw .invalidTarget }
         return try commit(target) { shard, receipt in
             let stage = shard.rules
             stage.pending.stateInputs.bypassed = []
-            let counters = stage.replayer.replay(results, through: rule)
+            let counters = stage.replayer.replay(results, through: rule, reading: makeReader())
             receipt.republished = stage.deferred.outlines
             let derived = shard.pipeline.publishReplayed()
             stage.window.evaluateBacklog()

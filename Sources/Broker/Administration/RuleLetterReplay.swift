@@ -1,5 +1,5 @@
 import Buffers
-import Dispatcher
+package import Dispatcher
 package import RowQueue
 
 /// Evaluates the dead letters of rules again, each for its own rule alone. A dead letter is removed when what the rule has
@@ -27,11 +27,11 @@ package struct RuleLetterReplay {
     private var blocked: Set<String> = []
 
     /// - Parameter limit: on those that are replayed, the oldest first.
-    package init(_ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, node: BrokerNode, rules: ActiveRules)
+    package init(_ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, node: BrokerNode, sinks: SinkRuntime)
         throws(SinkFailure)
     {
         self.node = node
-        sinks = rules.runtime
+        self.sinks = sinks
         var filter = filter
         filter.owners.formIntersection(.rules)
         try sinks.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in

@@ -1,6 +1,5 @@
 import Buffers
 package import Logging
-import RowQueue
 import Synchronization
 
 /// The alarms of a node: those that are active, by name, and those that are over, both bounded. In memory: a restart

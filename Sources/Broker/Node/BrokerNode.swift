@@ -26,6 +26,7 @@ package final class BrokerNode: @unchecked Sendable {
     package let files: any FileOperations
     /// False if an ``EmbeddedBroker`` runs it.
     package let hasThreads: Bool
+    private let sourceStop = Mutex<(@Sendable () -> Void)?>(nil)
     let settings: MQTTZone
     let core: NodeCore
     let peaks = StatisticPeaks()
@@ -192,12 +193,15 @@ package final class BrokerNode: @unchecked Sendable {
 
     // MARK: Stop
 
+    /// - Parameter stop: disconnects the sources, before the clients are closed. It may block for some seconds.
+    package func stopSources(with stop: @escaping @Sendable () -> Void) { sourceStop.withLock { $0 = stop } }
+
     /// Takes no more connections, says goodbye to the clients there are, and publishes their wills. With a mesh it comes before the mesh's
     /// end, so that other nodes get these; ``stop()`` does it where it was not done. Blocks for at most some seconds.
     package func closeClients() {
         acceptor?.stop()
         certificates?.stop()
-        core.sources.stop()
+        sourceStop.withLock { $0 }?()
         core.links?.recordLastRetainedSync()
         forEachShard { shard in
             shard.context.beginDraining()

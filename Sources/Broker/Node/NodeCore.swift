@@ -19,7 +19,8 @@ final class NodeCore: @unchecked Sendable {
     let rules: RuleDistributor
     let results: ResultRouter
     let state: StateService
-    let sources: SourceService
+    /// Its leader subscribes for the sources. Nil for a node without a session log.
+    let sourceLog: SharedRowLog?
     /// Has the rules' state if the node has no session log.
     let temporaryLog: TemporaryLog?
     /// What the rules' `getenv` sees.
@@ -43,9 +44,7 @@ final class NodeCore: @unchecked Sendable {
         state = StateService(
             node: options.name, log: temporaryLog?.log ?? queues.shared, host: results, runtime: runtime, logger: logger
         )
-        sources = SourceService(
-            rules, alarms: alarms, log: options.sessionDirectory == nil ? nil : queues.shared, runtime: runtime,
-            logger: logger)
+        sourceLog = options.sessionDirectory == nil ? nil : queues.shared
         ruleEnvironment = options.ruleEnvironment
         persistence = PersistentNode(services, options: options, rows: queues.shared, alarms: alarms)
     }

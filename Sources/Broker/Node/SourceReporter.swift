@@ -1,6 +1,6 @@
 import Buffers
+import Dispatcher
 import Logging
-import Sinks
 import Synchronization
 
 /// Turns the sources' reports into alarms and log lines. Any thread.
@@ -50,7 +50,7 @@ final class SourceReporter: Sendable {
             losses[id, default: 0] += 1
             return losses[id]
         }
-        timers.async(afterMilliseconds: Int(SourceMonitor.lostSessionPeriod)) { [self] in
+        timers.async(afterMilliseconds: Int(SourceReport.lostSessionPeriod)) { [self] in
             if losses.withLock({ $0[id] }) == count { alarms.deactivate(name) }
         }
     }

@@ -4,7 +4,6 @@ import Logging
 import MQTTCodec
 import RowQueue
 import RuleEngine
-import Sinks
 
 /// Takes the sources' messages to a shard, which runs their rules. Any thread. [ADR-0041]
 struct SourceRouter: SourceHost {
@@ -33,9 +32,9 @@ struct SourceRouter: SourceHost {
         let (shards, leadership) = (rules.shards, log.map(\.leadership) ?? 0)
         guard !shards.isEmpty else { return done(.postponed) }
         // Always the same one, which keeps a source's rows in order.
-        shards[Int(stableHash(text: messages.source.id) % UInt64(shards.count))].execute { shard in
+        shards[Int(stableHash(text: messages.sourceID) % UInt64(shards.count))].execute { shard in
             let test = {
-                let set = shard.rules.sets.bySource[messages.source.id]
+                let set = shard.rules.sets.bySource[messages.sourceID]
                 return shard.admission.obstacle(to: shard.admission.demand(of: set), of: .init(set))
             }
             shard.admission.request(test) { isAdmitted in
@@ -70,7 +69,7 @@ struct SourceRouter: SourceHost {
     ) {
         let stage = shard.rules
         let admission = shard.admission
-        guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages else { return done(.postponed) }
+        guard let set = stage.sets.bySource[messages.sourceID], !set.refusesMessages else { return done(.postponed) }
         shard.pipeline.publishEvents()
         let event = SourceEvent(messages, time: shard.runtime)
         if messages.followsGap { shard.payloads.noteGap(inSource: event.sender) }

@@ -1,11 +1,11 @@
 import Dispatcher
-import RowQueue
-import RuleFiles
-import RuleState
+package import RowQueue
+package import RuleEngine
+package import RuleState
 import Storage
 
 /// Gives a rule set to the shards and to the state worker, and lets the state of the rules that end drain. Any thread.
-struct RuleActivator {
+package struct RuleActivator: Sendable {
     /// Milliseconds for which a removal waits for a rule's last rows.
     private static let removalTimeout: Int64 = 5000
     /// Milliseconds after which the reports of all nodes show a row that has been queued.
@@ -27,22 +27,31 @@ struct RuleActivator {
         environment = node.ruleEnvironment
     }
 
-    /// The part that can fail.
-    func prepare(_ loaded: LoadedRules) throws(SinkFailure) {
-        guard loaded.definition.rules.contains(where: { $0.state != nil }) else { return }
+    /// Call it before stateful rules are activated.
+    package func prepareState() throws(SinkFailure) {
         do { try temporaryLog?.open() } catch { throw SinkFailure("the rules' state cannot be stored: \(error)") }
     }
 
     /// - Parameters:
     ///   - installed: called when every shard uses the rules.
     ///   - drained: called when the rules that have ended have given their last rows.
-    func activate(
-        _ snapshot: RuleSnapshot, of loaded: LoadedRules, _ version: RuleSetVersion,
-        installed: @escaping @Sendable () -> Void = {}, drained: @escaping @Sendable () -> Void = {}
+    package func activate(
+        _ rules: [InstalledRule], validations: [PayloadValidation], generation: Int, of set: RuleSetOutline,
+        _ version: RuleSetVersion, installed: @escaping @Sendable () -> Void, drained: @escaping @Sendable () -> Void
+    ) {
+        let checks = InstalledCheck.all(
+            set.resources.payloads.declarations, validations, replacing: distributor.active.checks)
+        let snapshot = RuleSnapshot(rules: rules, checks: checks, generation: generation)
+        activate(snapshot, of: set, version, installed: installed, drained: drained)
+    }
+
+    private func activate(
+        _ snapshot: RuleSnapshot, of set: RuleSetOutline, _ version: RuleSetVersion,
+        installed: @escaping @Sendable () -> Void = {}, drained: @escaping @Sendable () -> Void
     ) {
         var states = StateRuleSet(snapshot.states, version: version)
-        states.broken = Set(loaded.broken.keys.filter { $0.hasPrefix("rule:") }.map { String($0.dropFirst(5)) })
-        states.resources = loaded.definition.resources
+        states.broken = set.brokenRules
+        states.resources = set.resources
         states.environment = environment
         let release = results.retain(
             ended: distributor.active.rules.filter { $0.isEnabled && $0.state.map { !states.has($0.name) } == true })
@@ -56,19 +65,18 @@ struct RuleActivator {
         }
     }
 
-    /// Ends the stateful rules that `loaded` removes together with a sink, and waits until that sink has delivered their last
+    /// Ends the stateful rules that `set` removes together with a sink, and waits until that sink has delivered their last
     /// rows. They would become dead letters otherwise. Blocks.
     ///
     /// It does nothing if a rule is added too, since neither would see the messages meanwhile. The queue of a renamed rule
     /// follows it anyway.
-    func drainRemovedRules(before loaded: LoadedRules, _ version: RuleSetVersion) {
+    package func drainRemovedRules(before set: RuleSetOutline, _ version: RuleSetVersion) {
         let active = distributor.active
-        let set = loaded.definition
         let removed = active.rules.filter { rule in
-            rule.isEnabled && rule.state != nil && set.rule(rule.id) == nil && loaded.broken["rule:\(rule.id)"] == nil
+            rule.isEnabled && rule.state != nil && !set.rules.contains(rule.id) && !set.brokenRules.contains(rule.id)
         }
-        let sinks = removed.flatMap(\.workers).filter { set.action($0.queue.action.id) == nil }
-        guard !sinks.isEmpty, !distributor.shards.isEmpty, set.rules.allSatisfy({ active.rule($0.id) != nil }) else {
+        let sinks = removed.flatMap(\.workers).filter { !set.actions.contains($0.queue.action.id) }
+        guard !sinks.isEmpty, !distributor.shards.isEmpty, set.rules.allSatisfy({ active.rule($0) != nil }) else {
             return
         }
         let runtime = queues.runtime
@@ -77,7 +85,7 @@ struct RuleActivator {
         let rest = RuleSnapshot(
             rules: active.rules.filter { rule in !removed.contains { $0 === rule } }, checks: active.checks,
             generation: active.generation)
-        activate(rest, of: loaded, version, drained: { done.signal() })
+        activate(rest, of: set, version, drained: { done.signal() })
         guard done.wait(milliseconds: Int(Self.removalTimeout)) else { return }
         distributor.settle()
         if queues.shared.conditions.contains(.hasPeers) { runtime.sleep(milliseconds: Self.reportDelay) }

@@ -2,13 +2,19 @@ import Buffers
 
 /// Identifies an action of a rule across edits of the rule, equally on all nodes. An inline action's name is only its
 /// position, which an edit may give to another action.
-struct ActionKey: Sendable, Equatable {
+package struct ActionKey: Sendable, Equatable {
     /// `http:alerts`, or `rule~1` for an inline action.
     let name: String
     /// The sink's type, or `republish`; empty for a named action.
     let inlineType: String
     /// The hash of an inline action's address or topic, as written.
     let destination: UInt64
+
+    package init(name: String, inlineType: String, destination: UInt64) {
+        self.name = name
+        self.inlineType = inlineType
+        self.destination = destination
+    }
 
     private func hasSameTarget(as other: ActionKey) -> Bool {
         inlineType == other.inlineType && (inlineType.isEmpty ? name == other.name : destination == other.destination)

@@ -1,6 +1,6 @@
-import Archive
 import Buffers
 import Dispatcher
+import RowQueue
 import RuleEngine
 import Topics
 

@@ -1,13 +1,13 @@
 import Buffers
 import MQTTCodec
-import RuleEngine
+package import RuleEngine
 
 /// A rule's republish action, and whether a webhook's reply may go to the Response Topic that it sets. [ADR-0049]
-struct InstalledRepublish: Sendable {
+package struct InstalledRepublish: Sendable {
     let action: RepublishAction
     private let hasConstantResponseTopic: Bool
 
-    init(_ arguments: RepublishArguments, ruleID: String, payloads: PayloadCatalog) {
+    package init(_ arguments: RepublishArguments, ruleID: String, payloads: PayloadCatalog) {
         action = RepublishAction(arguments, ruleID: ruleID, payloads: payloads)
         hasConstantResponseTopic = arguments.mqttProperties.allSatisfy { name, value in
             name != "Response-Topic" || Template.compile(value, extensions: arguments.extensions).constant != nil

@@ -1,16 +1,15 @@
 import Buffers
-import Dispatcher
+package import Dispatcher
 import MQTTCodec
-import RowQueue
-import RuleEngine
-import RuleFiles
-import RuleState
+package import RowQueue
+package import RuleEngine
+package import RuleState
 import Synchronization
 import Topics
 
 /// A rule in force: compiled, with its actions resolved. Immutable but for the list of its counters.
-final class InstalledRule: Sendable {
-    let id: String
+package final class InstalledRule: Sendable {
+    package let id: String
     let compiled: CompiledRule
     let actions: [InstalledAction]
     let maxHops: UInt8
@@ -21,9 +20,9 @@ final class InstalledRule: Sendable {
     let consumes: Bool
     let isTopicArchive: Bool
     /// What holds rows back, with all that it remembers; nil when all pass.
-    let gate: RowGate?
+    package let gate: RowGate?
     /// Set for a rule whose rows come from its state. Its filters are part of that.
-    let state: StateChannel?
+    package let state: StateChannel?
     /// Whether it has state, and selects the column `timestamp` as it is.
     let resultsHaveMessageTime: Bool
     /// Where events go that the statement raises on.
@@ -38,12 +37,12 @@ final class InstalledRule: Sendable {
     let origin: String
     let name: String
     let description: String
-    let sql: String
-    /// As in ``RuleDefinition/writtenSQL``.
+    package let sql: String
+    /// As in ``RuleSettings/writtenSQL``.
     let writtenSQL: String?
-    let isEnabled: Bool
+    package let isEnabled: Bool
     /// What the rule's text, actions and sinks hash to: equal for a rule that a reload leaves as it is.
-    let contentHash: String
+    package let contentHash: String
     /// Equal on all nodes.
     let sqlHash: UInt64
     /// Tells a trace whether the SQL has changed since its record.
@@ -55,8 +54,8 @@ final class InstalledRule: Sendable {
     /// One for each shard that runs the rule.
     private let counters = Mutex<[RuleCounters]>([])
 
-    init(
-        _ definition: RuleDefinition, actions: [InstalledAction], gate: RowGate?, state: StateChannel?,
+    package init(
+        _ definition: RuleSettings, actions: [InstalledAction], gate: RowGate?, state: StateChannel?,
         deadLetter: InstalledDeadLetter?,
         actionLetters: [InstalledDeadLetter?], actionKeys: [ActionKey], letters: RuleLetterBudget, contentHash: String
     ) {
@@ -76,7 +75,7 @@ final class InstalledRule: Sendable {
         self.actionLetters = actionLetters
         self.actionKeys = actionKeys
         self.letters = letters
-        origin = definition.origin.description
+        origin = definition.origin
         name = definition.name
         description = definition.description
         sql = definition.sql
@@ -86,7 +85,7 @@ final class InstalledRule: Sendable {
         sqlHash = stableHash(text: definition.writtenSQL ?? definition.sql)
         sqlVersion = String(sqlHash >> 32, radix: 16)
         onlyArchives = state == nil && !actions.isEmpty && actions.allSatisfy { $0.archiveKey != 0 }
-        isArchiveEntry = onlyArchives && RuleObjectDocument.isArchiveEntry(ruleID: definition.id)
+        isArchiveEntry = onlyArchives && definition.id.hasSuffix(ShortForm.archive.suffix)
     }
 
     /// The topic filters of FROM.
@@ -95,7 +94,7 @@ final class InstalledRule: Sendable {
     }
 
     /// The sinks that it uses.
-    var workers: [SinkHandle] {
+    package var workers: [SinkHandle] {
         let used = actions.compactMap { action -> SinkHandle? in
             if case .sink(let worker, _, _) = action.unguarded { worker } else { nil }
         }
@@ -144,7 +143,7 @@ final class InstalledRule: Sendable {
 }
 
 /// An action of a rule in force.
-enum InstalledAction: Sendable {
+package enum InstalledAction: Sendable {
     /// A sink that buffers and delivers on its own.
     case sink(SinkHandle, use: RuleUse, name: String)
     case republish(InstalledRepublish, name: String)
@@ -159,7 +158,7 @@ enum InstalledAction: Sendable {
         if case .guarded(let condition, _) = self { condition } else { nil }
     }
 
-    static let republishName = "republish"
+    package static let republishName = "republish"
 
     /// See ``SinkDefinition/archiveKey``.
     var archiveKey: UInt64 { if case .sink(let worker, _, _) = unguarded { worker.archiveKey } else { 0 } }
@@ -188,8 +187,14 @@ enum InstalledAction: Sendable {
 }
 
 /// The action that an `on_error` names.
-struct InstalledDeadLetter: Sendable {
+package struct InstalledDeadLetter: Sendable {
     let worker: SinkHandle
     let use: RuleUse
     let name: String
+
+    package init(worker: SinkHandle, use: RuleUse, name: String) {
+        self.worker = worker
+        self.use = use
+        self.name = name
+    }
 }

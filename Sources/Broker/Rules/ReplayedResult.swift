@@ -1,7 +1,14 @@
+package import Buffers
 import RowQueue
+package import RuleEngine
 
 /// A result that a replay has computed on state of its own. [ADR-0053]
 package struct ReplayedResult: Sendable {
+    /// The columns and the id of a result's message.
+    package typealias Original = (event: any EventColumns, id: String)
+    /// Reads a ``line``, or returns nil if it cannot. The event is valid until the next call.
+    package typealias LineReader = (Bytes, Arena) -> Original?
+
     /// A ``StateResult`` with a row.
     package let record: [UInt8]
     /// The archive's row of its message, for actions that can read the message; otherwise empty.

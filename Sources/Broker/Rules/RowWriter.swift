@@ -1,4 +1,3 @@
-import Archive
 import Buffers
 import Dispatcher
 import RowQueue

@@ -2,7 +2,6 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
-import RuleFiles
 
 /// One row of an event at one action of a rule.
 struct RowPosition {

@@ -2,7 +2,6 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
-import RuleFiles
 
 /// Gives archived messages and rules' dead letters to rules, and a replay's results to actions. Subscribers do not see the
 /// messages. Confined to its shard.
@@ -68,31 +67,30 @@ final class RuleReplayer {
 
     /// Runs a rule's actions for results that a replay has computed. The rule's own counters stay as they are.
     /// - Returns: what the actions count, also when the deferred messages are published.
-    func replay(_ results: [ReplayedResult], through rule: InstalledRule) -> RuleCounters {
+    func replay(_ results: [ReplayedResult], through rule: InstalledRule, reading read: ReplayedResult.LineReader) -> RuleCounters {
         window.evaluateBacklog()
         let runner = RuleRunner(rule, isCounted: false, appender: sets.appender(of:))
-        let (original, arena) = (ArchivedEvent(), Arena())
+        let arena = Arena()
         for replayed in results {
             replayed.record.withUnsafeBytes { record in
                 replayed.line.withUnsafeBytes { line in
                     var reader = StoredReader(record)
                     guard let result = StateResult(&reader) else { return assertionFailure("The record is a result.") }
                     arena.reset()
-                    let hasOriginal = !line.isEmpty && (try? original.read(line, in: arena)) != nil
-                    replay(result, key: replayed.key, of: hasOriginal ? original : nil, runner)
+                    replay(result, key: replayed.key, of: line.isEmpty ? nil : read(line, arena), runner)
                 }
             }
         }
         return runner.counters
     }
 
-    private func replay(_ result: StateResult, key: DeliveryID, of original: ArchivedEvent?, _ runner: RuleRunner) {
+    private func replay(_ result: StateResult, key: DeliveryID, of original: ReplayedResult.Original?, _ runner: RuleRunner) {
         var (record, message) = runner.event(of: result, id: key)
         record.queuedAt = context.nowNanoseconds / 1_000_000
-        if let id = original.flatMap({ MessageID(hex: $0.text(of: .id)) }) { record.messageID = SourceMessageID(id) }
+        if let id = original.flatMap({ MessageID(hex: $0.id) }) { record.messageID = SourceMessageID(id) }
         writer.begin(record, kind: .result, key: key)
         resultEvent.result = result
-        let event: any EventColumns = original ?? resultEvent
+        let event: any EventColumns = original?.event ?? resultEvent
         func act() {
             do throws(EvaluationError) {
                 let row = try result.row(of: runner.rule.compiled, in: context.arena)

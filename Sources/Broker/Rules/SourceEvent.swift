@@ -1,7 +1,7 @@
 import Buffers
+import Dispatcher
 import MQTTCodec
 import RuleEngine
-import Sinks
 
 /// The columns of a source's messages, read in place. Confined to its shard. [EMQX mqtt source]
 final class SourceEvent: EventColumns {
@@ -17,8 +17,8 @@ final class SourceEvent: EventColumns {
     let receivedAt: Int64
 
     init(_ messages: SourceMessages, time: any TimeSource) {
-        name.append(RuleTopic.sourcePrefix + messages.source.id)
-        server.append(messages.source.server)
+        name.append(RuleTopic.sourcePrefix + messages.sourceID)
+        server.append(messages.server)
         let age = messages.ageNanoseconds
         receivedAt = (time.read().wallNanoseconds - age) / 1_000_000
     }

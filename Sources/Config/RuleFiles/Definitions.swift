@@ -149,7 +149,7 @@ package struct RuleDefinition: Sendable {
     package let sql: String
     /// The statement with its references to variables and files, where it holds values of these: for people.
     package let writtenSQL: String?
-    package var compiled: CompiledRule
+    package let compiled: CompiledRule
     package let actions: [RuleActionUse]
     /// How missing values are written in JSON output.
     package let undefinedAs: JSON.UndefinedEncoding

@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 import MQTTClient
 import MQTTCodec
 import RowQueue

@@ -1,3 +1,4 @@
+package import Dispatcher
 import Synchronization
 
 /// A node's planned sessions at other brokers, through all edits. Any thread. [ADR-0048]

@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 import MQTTClient
 import MQTTCodec
 
@@ -48,7 +49,11 @@ final class SourceInbox: @unchecked Sendable {
             if let defect = message.defect { assignment.monitors[source].noteRepaired(defect) }
             if messages[source] == nil {
                 let followsGap = intake.gaps.remove(source) != nil
-                messages[source] = SourceMessages(assignment.plan.sources[source], followsGap: followsGap)
+                let planned = assignment.plan.sources[source]
+                messages[source] = SourceMessages(
+                    sourceID: planned.definition.id, server: planned.definition.server,
+                    version: planned.definition.connector.connect.version, returnTopics: planned.returnTopics,
+                    followsGap: followsGap)
             }
             messages[source]?.append(flags: message.flags, body: message.body, position: position)
             bytes += message.body.count

@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 import Synchronization
 
 /// A source's state and counters through all its edits, and the reports about them. Any thread.
@@ -22,7 +23,7 @@ package final class SourceMonitor: Sendable {
         package var reason: String? {
             if isHeld { return "its messages are waiting for buffer space or for storage" }
             if let failure { return failure }
-            if let lostAt, MonotonicClock.milliseconds - lostAt < SourceMonitor.lostSessionPeriod {
+            if let lostAt, MonotonicClock.milliseconds - lostAt < SourceReport.lostSessionPeriod {
                 return "the remote broker had lost its session"
             }
             return lacksBridge
@@ -31,8 +32,6 @@ package final class SourceMonitor: Sendable {
         }
     }
 
-    /// Milliseconds for which a lost session is shown.
-    package static let lostSessionPeriod: Int64 = 600_000
     /// Milliseconds between two reports of one kind about single messages.
     private static let reportInterval: Int64 = 60_000
 

@@ -1,9 +1,9 @@
 import Access
 import Archive
 import ArgumentParser
+import Buffers
 import Control
 import History
-import RowQueue
 
 struct TraceCommands: ParsableCommand {
     static let configuration = group(

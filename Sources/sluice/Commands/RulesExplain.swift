@@ -1,6 +1,6 @@
 import ArgumentParser
+import Buffers
 import ConfigSchema
-import RowQueue
 import RuleEngine
 import RuleFiles
 

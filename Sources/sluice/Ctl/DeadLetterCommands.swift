@@ -2,7 +2,6 @@ import Access
 import ArgumentParser
 import Buffers
 import Control
-import RowQueue
 
 struct DeadLetterCommands: ParsableCommand {
     static let configuration = group(

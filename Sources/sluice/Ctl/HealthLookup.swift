@@ -1,7 +1,7 @@
 import Access
+import Buffers
 import Control
 import Management
-import RowQueue
 
 /// Asks a node for the cluster's verdicts when the first one is needed, so that they are not older than the counters
 /// beside them.

@@ -1,9 +1,9 @@
 import Access
 import ArgumentParser
+import Buffers
 import Control
 import JSONTree
 import NodeConfig
-import RowQueue
 
 struct StatusCommand: NodeCommand {
     static let configuration = command("status", "Show whether the node is running or, with --ready, accepts clients.")

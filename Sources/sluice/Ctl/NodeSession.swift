@@ -5,7 +5,6 @@ import ConfigSchema
 import Control
 import JSONTree
 import Management
-import RowQueue
 
 /// Runs a command's operations and prints their results.
 struct NodeSession {

@@ -3,7 +3,6 @@ import ArgumentParser
 import Buffers
 import Control
 import FoundationEssentials
-import RowQueue
 
 struct ActionCommands: ParsableCommand {
     static let configuration = group(

@@ -1,6 +1,7 @@
 import Broker
 import Dispatcher
 import RowQueue
+import RuleSets
 
 /// The drops that the nodes have counted, summed over all their processes. It reads them only while drops are possible.
 final class DropCounters {

@@ -1,4 +1,5 @@
 import Broker
+import RuleSets
 
 extension SimulatedNode {
     /// Runs `body` in the node's process, as the answer to a request would. It never runs if the process ends first.

@@ -1,4 +1,5 @@
 import Broker
+import RuleSets
 
 /// The rules in one process of a node.
 final class NodeRules {

@@ -4,6 +4,7 @@ import Buffers
 import DequeModule
 import Dispatch
 import Dispatcher
+import RuleSets
 import Synchronization
 
 /// Events per second.

@@ -1,4 +1,5 @@
 import Broker
+import Buffers
 package import Dispatcher
 import RowQueue
 import RuleFiles

@@ -3,6 +3,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleFiles
+import RuleSets
 import Sinks
 
 /// A sink's definition, with its state and counters over all nodes.

@@ -7,6 +7,7 @@ import Membership
 import Mesh
 import RowQueue
 import RuleFiles
+import RuleSets
 import Sinks
 import Synchronization
 

@@ -5,6 +5,7 @@ import Dispatcher
 import Logging
 import RowQueue
 import RuleFiles
+import RuleSets
 import Sinks
 import Synchronization
 

@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 package import JSONTree
 import RowQueue

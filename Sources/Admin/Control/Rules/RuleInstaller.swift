@@ -4,6 +4,7 @@ import Logging
 import Membership
 import RowQueue
 import RuleFiles
+import RuleSets
 import Synchronization
 
 /// Hands compiled rules to the broker, numbers the generations, and reports the objects that cannot run on this node.

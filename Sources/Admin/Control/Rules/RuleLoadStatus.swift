@@ -2,6 +2,7 @@ package import Broker
 package import ConfigSchema
 import Glibc
 package import Membership
+import RuleSets
 import Synchronization
 
 /// The result of one load of the rule files.

@@ -4,6 +4,7 @@ import Membership
 import Mesh
 import RowQueue
 import RuleFiles
+import RuleSets
 import Sinks
 import Storage
 import Synchronization

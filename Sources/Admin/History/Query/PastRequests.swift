@@ -3,6 +3,7 @@ import Broker
 package import Control
 import Dispatcher
 import RuleEngine
+import RuleSets
 import Sinks
 
 /// Searches the archives' trace records for the final outcomes of an action's rows. [ADR-0038]

@@ -112,7 +112,12 @@ struct ReplayTarget: Sendable {
             throw ControlError(
                 .rejected, "the actions of the rule \(id) are disabled, or one cannot run on \(node.name)")
         }
-        do { return try MessageReplayer(node).replay(results, toActionsOf: id) } catch { throw Self.error(error) }
+        do {
+            return try MessageReplayer(node).replay(results, toActionsOf: id) {
+                let event = ArchivedEvent()
+                return { line, arena in (try? event.read(line, in: arena)).map { (event, event.text(of: .id)) } }
+            }
+        } catch { throw Self.error(error) }
     }
 
     private static func error(_ failure: MessageReplayer.Failure) -> ControlError {

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import RowQueue
 package import RuleEngine

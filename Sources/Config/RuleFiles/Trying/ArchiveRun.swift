@@ -120,7 +120,8 @@ package struct ArchiveRun {
             guard !text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }) else { return }
             arena.reset()
             try event.read(text, in: arena)
-            evaluate(misfit: event.encodePayload(by: tried.rule.options.resources.payloads, in: arena))
+            let misfit = event.encodePayload(by: tried.rule.options.resources.payloads, in: arena)
+            evaluate(misfit: misfit.map { OfflineChecks.Verdict($0, $1) })
         } catch {
             summary.badLines += 1
             bad(file, line, error.reason)

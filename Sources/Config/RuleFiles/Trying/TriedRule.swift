@@ -1,3 +1,4 @@
+import Archive
 import Buffers
 package import RuleEngine
 

@@ -1,4 +1,5 @@
 package import Buffers
+import RowQueue
 package import RuleEngine
 
 /// Turns the columns of an event, or any row of a rule, into a row of the archive. It runs on a shard, and allocates only in

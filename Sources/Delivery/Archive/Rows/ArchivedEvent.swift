@@ -1,4 +1,3 @@
-package import Archive
 package import Buffers
 package import RuleEngine
 
@@ -6,12 +5,12 @@ package import RuleEngine
 ///
 /// JSON's null and the text `undefined` stand for a column without a value, since that is how a file sink writes it.
 package final class ArchivedEvent: EventColumns {
-    private(set) var kind = EventName.messagePublish
-    private(set) var topic = Bytes(start: nil, count: 0)
+    package private(set) var kind = EventName.messagePublish
+    package private(set) var topic = Bytes(start: nil, count: 0)
     /// The id of the source whose message it is.
-    private(set) var source: String?
+    package private(set) var source: String?
     /// Milliseconds since 1970, when the line has a time that can be.
-    private(set) var timestamp: Int?
+    package private(set) var timestamp: Int?
     package private(set) var present: [Column] = []
     private var values: [Value] = []
     private var last: [(key: [UInt8], column: Column)] = []
@@ -120,13 +119,13 @@ package final class ArchivedEvent: EventColumns {
     }
 
     /// Gives a payload that the line has decoded the binary format of its topic, if that has one.
-    /// - Returns: the declaration's verdict if the payload does not fit, so that the event has no valid one.
-    func encodePayload(by catalog: PayloadCatalog, in arena: Arena) -> OfflineChecks.Verdict? {
+    /// - Returns: the declaration and the fault if the payload does not fit, so that the event has no valid one.
+    package func encodePayload(by catalog: PayloadCatalog, in arena: Arena) -> (PayloadDeclaration, PayloadFault)? {
         guard let structure, let declaration = catalog.declaration(for: topic), let codec = declaration.codec,
             let place = present.firstIndex(of: .payload)
         else { return nil }
         do throws(EvaluationError) { values[place] = try codec.encoded(structure, in: arena) } catch {
-            return OfflineChecks.Verdict(declaration, PayloadFault(error))
+            return (declaration, PayloadFault(error))
         }
         return nil
     }
@@ -166,15 +165,13 @@ package final class ArchivedEvent: EventColumns {
         guard let mark = present.firstIndex(of: Self.encoding), let place = present.firstIndex(of: .payload) else {
             return
         }
-        let text = String(decoding: values[place].bytes, as: UTF8.self)
-        let bytes: [UInt8]?
-        switch String(decoding: values[mark].bytes, as: UTF8.self) {
-        case "base64": bytes = ByteText.bytes(text, encoding: "base64")
-        case "hex": bytes = ByteText.bytes(text, encoding: "hex")
-        default: return
+        let isHex = values[mark].bytes.equals("hex")
+        guard isHex || values[mark].bytes.equals("base64") else { return }
+        scratch.removeAll()
+        guard WrittenBytes.decode(values[place].bytes, isHex: isHex, to: scratch) else {
+            throw BadLine(reason: "its payload does not match payload_encoding")
         }
-        guard let bytes else { throw BadLine(reason: "its payload does not match payload_encoding") }
-        do throws(EvaluationError) { values[place] = try StoredValue.string(bytes).value(in: arena) } catch {
+        do throws(EvaluationError) { values[place] = try arena.string(copying: scratch.bytes) } catch {
             throw BadLine(reason: error.explanation)
         }
         present.remove(at: mark)

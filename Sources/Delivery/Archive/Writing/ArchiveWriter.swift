@@ -1,5 +1,6 @@
 package import Buffers
 import Glibc
+import RowQueue
 
 /// Appends one node's rows to one series of one archive, each exactly once. Not thread-safe.
 package final class ArchiveWriter {

@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 
 /// Compresses one file's lines into frames, and indexes them while they are in the CPU's cache. Confined to one thread.
 final class FrameEncoder {

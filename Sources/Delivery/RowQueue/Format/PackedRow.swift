@@ -1,5 +1,4 @@
 package import Buffers
-import RuleEngine
 
 /// The columns of one row, borrowed. A shard packs them for the archive's queue, and the writer's thread makes the line.
 /// The packed form is stored in the WAL; its integers are big-endian:
@@ -39,12 +38,10 @@ package struct PackedRow {
         self.id = id
     }
 
-    var textBytes: Int {
+    package var textBytes: Int {
         event.count + clientID.count + username.count + peerHost.count + topic.count + payload.count + reason.count
             + detail.count
     }
-
-    // MARK: The packed form
 
     package func pack(into output: OutputBuffer) {
         assert((-1...2).contains(qos), "The flags have two bits for it.")
@@ -74,19 +71,20 @@ package struct PackedRow {
     }
 
     /// - Returns: the row, and the bytes after it; nil unless the bytes begin with a packed row.
-    @inline(__always)
     package static func unpack(_ bytes: Bytes) -> (row: PackedRow, rest: Bytes)? {
-        var fields = FieldReader(bytes)
+        var fields = StoredReader(bytes)
+        @inline(__always)
+        func number() -> UInt64 { fields.integer(UInt64.self).byteSwapped }
         @inline(__always)
         func text() -> Bytes {
-            let length = fields.next(UInt8.self)
-            return fields.bytes(length == 0xFF ? fields.size() : Int(length))
+            let length = fields.byte()
+            return fields.take(length == 0xFF ? Int(fields.integer(UInt32.self).byteSwapped) : Int(length))
         }
-        let flags = fields.next(UInt8.self)
+        let flags = fields.byte()
         guard flags & 0xF0 == 0x80 else { return nil }
         var row = PackedRow(
-            timestamp: fields.next(Int64.self),
-            id: flags & 8 == 0 ? .text(text()) : .number(high: fields.next(UInt64.self), low: fields.next(UInt64.self)))
+            timestamp: Int64(bitPattern: number()),
+            id: flags & 8 == 0 ? .text(text()) : .number(high: number(), low: number()))
         row.qos = Int(flags & 3) - 1
         row.isRetained = flags & 4 != 0
         row.event = text()
@@ -97,78 +95,6 @@ package struct PackedRow {
         row.payload = text()
         row.reason = text()
         row.detail = text()
-        return fields.isOverrun ? nil : (row, fields.bytes(fields.remaining))
-    }
-
-    /// Appends the bytes with the line in place of a packed row that they begin with.
-    package static func appendUnpacked(_ bytes: Bytes, to output: OutputBuffer) {
-        guard let (row, rest) = unpack(bytes) else { return output.append(bytes) }
-        row.appendLine(to: output)
-        output.append(rest)
-    }
-
-    // MARK: The line
-
-    /// Every line has the same keys with the same types and no null, because DuckDB and Polars guess the schema from the
-    /// first rows.
-    /// - Returns: the keys, which are valid until the output changes.
-    @discardableResult
-    func appendLine(to output: OutputBuffer) -> RowKeys {
-        /// - Returns: where the text is, without its quotes.
-        @inline(__always)
-        @discardableResult
-        func append(_ key: StaticString, _ text: Bytes) -> Range<Int> {
-            output.append(key)
-            let start = output.count
-            if text.isEmpty { output.append("\"\"" as StaticString) } else { JSON.appendString(text, to: output) }
-            return start + 1..<output.count - 1
-        }
-        output.append(#"{"timestamp":"# as StaticString)
-        output.append(decimal: Int(timestamp))
-        var idText = 0..<0
-        switch id {
-        case .text(let text): idText = append(#","id":"#, text)
-        case .number(let high, let low):
-            output.append(#","id":""# as StaticString)
-            if Int64(exactly: high) != timestamp { idText = output.count..<output.count + 32 }
-            Self.appendHex(high, to: output)
-            Self.appendHex(low, to: output)
-            output.append(UInt8(ascii: "\""))
-        }
-        let event = append(#","event":"#, event)
-        let clientID = append(#","clientid":"#, clientID)
-        append(#","username":"#, username)
-        append(#","peerhost":"#, peerHost)
-        let topic = append(#","topic":"#, topic)
-        output.append(#","qos":"# as StaticString)
-        output.append(decimal: qos)
-        if isRetained {
-            output.append(#","retain":true"# as StaticString)
-        } else {
-            output.append(#","retain":false"# as StaticString)
-        }
-        if PayloadEncoding.isUTF8(payload) {
-            append(#","payload":"#, payload)
-            output.append(#","payload_encoding":"utf8""# as StaticString)
-        } else {
-            output.append(#","payload":""# as StaticString)
-            ByteEncodings.appendBase64(payload, to: output)
-            output.append(#"","payload_encoding":"base64""# as StaticString)
-        }
-        let reason = append(#","reason":"#, reason)
-        append(#","detail":"#, detail)
-        output.append("}\n" as StaticString)
-        let bytes = output.bytes
-        return RowKeys(
-            timestamp: timestamp, id: Bytes(rebasing: bytes[idText]), event: Bytes(rebasing: bytes[event]),
-            clientID: Bytes(rebasing: bytes[clientID]), topic: Bytes(rebasing: bytes[topic]),
-            reason: Bytes(rebasing: bytes[reason]), payloadSize: payload.count)
-    }
-
-    @inline(__always)
-    private static func appendHex(_ number: UInt64, to output: OutputBuffer) {
-        output.reserve(16)
-        HexText.store(number, at: output.writePointer)
-        output.advance(16)
+        return fields.hasFailed ? nil : (row, fields.rest)
     }
 }

@@ -1,6 +1,6 @@
+import Buffers
 import Control
 import JSONTree
-import RowQueue
 
 /// Makes a finding of each active alarm. ``Checks`` drops those whose cause is reported already, so that an alarm of a
 /// later version is never hidden.

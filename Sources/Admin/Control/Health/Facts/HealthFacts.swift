@@ -1,5 +1,6 @@
 import Access
 import Broker
+import Buffers
 import Dispatcher
 import RowQueue
 

@@ -2,6 +2,7 @@ import Broker
 import Buffers
 import Dispatcher
 import RowQueue
+import RuleSets
 import Synchronization
 
 /// Remembers when the node's rules, sinks and listeners have last succeeded and failed. It reads their counters every five

@@ -1,3 +1,4 @@
+import Buffers
 import RowQueue
 
 /// The verdict on a rule, an action, a listener or a subscriber. Every surface shows it as it is. [ADR-0046]

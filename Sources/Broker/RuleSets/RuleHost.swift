@@ -1,0 +1,60 @@
+import Buffers
+package import Dispatcher
+package import Logging
+package import NodeConfig
+package import RowQueue
+package import RuleState
+
+/// What a node offers to the code that installs its rules, sinks and sources. Any thread.
+package struct RuleHost: Sendable {
+    package let activator: RuleActivator
+    package let queues: RowQueues
+    package let state: StateService
+    package let certificateAlarms: CertificateAlarms
+    package let maxPacketSize: Int
+    private let distributor: RuleDistributor
+    private let alarms: AlarmTable
+    private let sourceLog: SharedRowLog?
+
+    /// Also connects the queues and their dead letters to the node's alarms.
+    package init(_ broker: BrokerNode, deadLetters: DeadLetterSettings) {
+        let node = broker.core
+        activator = RuleActivator(node)
+        queues = node.queues
+        state = node.state
+        certificateAlarms = node.certificateAlarms
+        maxPacketSize = node.maxPacketSize
+        distributor = node.rules
+        alarms = node.alarms
+        sourceLog = node.sourceLog
+        DeadLetterOutlets.apply(deadLetters, to: node)
+        node.queues.observeAlarms(SinkAlarms(node.alarms).update)
+    }
+
+    /// Publishes the sinks' replies and dead letters.
+    package var publisher: MessagePublisher { SinkPublisher.make(for: distributor) }
+
+    /// - Parameter nodeInstance: tells a node without a cluster from others.
+    package func makeSourceHost(sinks: SinkRuntime, nodeInstance: UInt32, logger: Logger) -> any SourceHost {
+        SourceRouter(
+            rules: distributor, sinks: sinks, reporter: SourceReporter(alarms, runtime: queues.runtime, logger: logger),
+            log: sourceLog, nodeInstance: nodeInstance, reads: queues.runtime.makeQueue("sources"), logger: logger)
+    }
+
+    /// Makes the counters include every message that was acknowledged before the call. Blocks for a tick of each shard.
+    package func settle() { distributor.settle() }
+
+    /// By source id, the enabled rules that read the source.
+    package var readers: [String: [String]] { distributor.active.bySource.mapValues { $0.map(\.id) } }
+
+    /// By rule, what a trace record has for its SQL.
+    package var sqlVersions: [String: String] {
+        Dictionary(distributor.active.rules.map { ($0.id, $0.sqlVersion) }) { $1 }
+    }
+
+    /// In the order of the files.
+    package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }
+
+    /// The declarations, and then the validations.
+    package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }
+}
