@@ -96,10 +96,16 @@ let commandLine = [
 
 let admin = [
     module(
+        "Admin/RuleSets",
+        [
+            "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue", "RuleEngine",
+            "RuleFiles", "RuleState", "Sinks", log,
+        ], unoptimised),
+    module(
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleState", "Sinks", "Storage", log,
+            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -114,7 +120,7 @@ let admin = [
         [
             "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
             "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
-            "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
+            "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
         ], unoptimised),
     module(
         "Admin/Setup", ["Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"], unoptimised),
@@ -146,9 +152,9 @@ let broker = [
     module(
         "Broker",
         [
-            "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners", "MQTTCodec",
-            "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleState",
-            "Sessions", "Sinks", "Storage", "TLS", "Topics", deque, heap, log,
+            "Access", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners", "MQTTCodec", "Membership",
+            "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleState", "Sessions", "Storage", "TLS",
+            "Topics", deque, heap, log,
         ])
 ]
 
@@ -189,10 +195,10 @@ let sinks = [
 let delivery = [
     module(
         "Delivery/Archive",
-        ["Buffers", "Cryptography", "HTTPClient", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
+        ["Buffers", "Cryptography", "HTTPClient", "RowQueue", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
     module(
         "Delivery/Dispatcher",
-        ["Buffers", "ConfigSchema", "RowQueue", "RuleEngine", "Storage", "CLinux", deque, heap, log]),
+        ["Buffers", "ConfigSchema", "MQTTCodec", "RowQueue", "RuleEngine", "Storage", "CLinux", deque, heap, log]),
     module("Delivery/RowQueue", ["Buffers", "Storage"]),
 ]
 
@@ -289,14 +295,14 @@ let testsAndBenchmarks = [
         [
             "Access", "Broker", "Buffers", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher", "History",
             "JSONTree", "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue",
-            "Storage", "CFibers", log,
+            "RuleSets", "Storage", "CFibers", log,
         ], exclude: ["known-failures.txt", "planted-faults.toml"]),
     // A simulated network for the real mesh.
     helper("Tests/ClusterSimulation", ["Buffers", "Mesh", nioCore]),
     helper("Tests/TestSupport", ["CSerialTests"]),
     .target(name: "CSerialTests", path: "Tests/CSerialTests"),
     tests("AccessTests", ["Access", "Buffers", "ConfigSchema", "JSONTree", log]),
-    tests("ArchiveTests", ["Archive", "Buffers", "HTTPClient", "RuleEngine"]),
+    tests("ArchiveTests", ["Archive", "Buffers", "HTTPClient", "RowQueue", "RuleEngine"]),
     tests(
         "BrokerTests",
         [

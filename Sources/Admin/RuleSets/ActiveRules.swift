@@ -7,6 +7,7 @@ package import RuleEngine
 package import RuleFiles
 package import RuleState
 package import Sinks
+import Synchronization
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.
 ///
@@ -87,7 +88,7 @@ package final class ActiveRules: Sendable {
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
-    private let state = Guarded(State())
+    private let state = Mutex(State())
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
         node = RuleHost(broker, deadLetters: options.deadLetters)

@@ -105,7 +105,8 @@ struct RuleBuilder {
             keys.append(key(of: item))
         }
         return InstalledRule(
-            settings(of: definition), actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
+            settings(of: definition), actions: actions, gate: gate(definition, running),
+            state: definition.state.map(channel),
             deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
             actionKeys: keys, letters: RuleLetterBudget(letterStore), contentHash: content)
     }

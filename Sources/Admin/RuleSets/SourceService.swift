@@ -4,6 +4,7 @@ import Dispatcher
 import Logging
 import RuleFiles
 import Sinks
+import Synchronization
 
 /// A source on one node.
 package struct SourceStatus: Sendable {
@@ -32,7 +33,7 @@ final class SourceService: Sendable {
     private let node: RuleHost
     private let runtime: any Runtime
     private let logger: Logger
-    private let state = Guarded(State())
+    private let state = Mutex(State())
 
     init(_ node: RuleHost, runtime: any Runtime, logger: Logger) {
         self.node = node

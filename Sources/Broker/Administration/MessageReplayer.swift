@@ -178,7 +178,10 @@ package struct MessageReplayer: Sendable {
 
     /// Blocks until the rows are committed; not for a shard's thread.
     /// - Parameter makeReader: called on the shard.
-    package func replay(_ results: [ReplayedResult], toActionsOf id: String, makeReader: @escaping @Sendable () -> ReplayedResult.LineReader) throws(Failure) -> Receipt {
+    package func replay(
+        _ results: [ReplayedResult], toActionsOf id: String,
+        makeReader: @escaping @Sendable () -> ReplayedResult.LineReader
+    ) throws(Failure) -> Receipt {
         let target = Target.actions(ruleID: id)
         guard let rule = rules(target).first else { throw .invalidTarget }
         return try commit(target) { shard, receipt in

@@ -163,7 +163,7 @@ final class RuleFailures {
         _ error: EvaluationError, to target: RuleRunner.DeadLetter, _ runner: RuleRunner, event: any EventColumns
     ) -> Int? {
         do throws(EvaluationError) {
-            let row = try error.row(of: event, ruleID: runner.rule.id, in: writer.context)
+            let row = try event.errorRow(error, ruleID: runner.rule.id, in: writer.context)
             writer.append(row, to: target.appender, target.use, of: runner.rule, detail: "on_error")
             // The target keeps a row that it cannot render. That is no failure of the rule's next action.
             writer.context.actionFailure = nil

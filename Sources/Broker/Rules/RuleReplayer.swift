@@ -67,7 +67,9 @@ final class RuleReplayer {
 
     /// Runs a rule's actions for results that a replay has computed. The rule's own counters stay as they are.
     /// - Returns: what the actions count, also when the deferred messages are published.
-    func replay(_ results: [ReplayedResult], through rule: InstalledRule, reading read: ReplayedResult.LineReader) -> RuleCounters {
+    func replay(_ results: [ReplayedResult], through rule: InstalledRule, reading read: ReplayedResult.LineReader)
+        -> RuleCounters
+    {
         window.evaluateBacklog()
         let runner = RuleRunner(rule, isCounted: false, appender: sets.appender(of:))
         let arena = Arena()
@@ -84,7 +86,9 @@ final class RuleReplayer {
         return runner.counters
     }
 
-    private func replay(_ result: StateResult, key: DeliveryID, of original: ReplayedResult.Original?, _ runner: RuleRunner) {
+    private func replay(
+        _ result: StateResult, key: DeliveryID, of original: ReplayedResult.Original?, _ runner: RuleRunner
+    ) {
         var (record, message) = runner.event(of: result, id: key)
         record.queuedAt = context.nowNanoseconds / 1_000_000
         if let id = original.flatMap({ MessageID(hex: $0.id) }) { record.messageID = SourceMessageID(id) }

@@ -215,7 +215,8 @@ package enum DeadLetterOperations {
         var reasons = rows.skipped
         if query.to == nil {
             let events = try RuleLetterReplay(
-                filter, limit: limit - replayed, isDryRun: isDryRun, node: plane.node, sinks: plane.rules.active.runtime)
+                filter, limit: limit - replayed, isDryRun: isDryRun, node: plane.node, sinks: plane.rules.active.runtime
+            )
             replayed += events.replayed
             reasons.merge(events.skipped, uniquingKeysWith: +)
         } else if replayed == 0, reasons.isEmpty, query.id != nil || query.sink != nil {

@@ -2,7 +2,7 @@ package import Broker
 import Buffers
 import RowQueue
 import RuleFiles
-import RuleSets
+package import RuleSets
 
 /// Finds sinks by what users call them: `type:name`, a name, an inline action's `name`, a short form's name, or a rule's id.
 package enum SinkNames {

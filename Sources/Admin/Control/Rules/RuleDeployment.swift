@@ -5,7 +5,7 @@ package import Logging
 package import Membership
 package import NodeConfig
 package import RuleFiles
-import RuleSets
+package import RuleSets
 
 /// Decides which rules a node runs: those in its files, and those that were applied or made through the API.
 /// A rule set is checked, tested and activated as a whole or not at all.

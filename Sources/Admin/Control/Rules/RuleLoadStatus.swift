@@ -1,8 +1,8 @@
-package import Broker
+import Broker
 package import ConfigSchema
 import Glibc
 package import Membership
-import RuleSets
+package import RuleSets
 import Synchronization
 
 /// The result of one load of the rule files.

@@ -37,7 +37,7 @@ struct RuleTrialRenderer {
 
     private func renderError(_ error: EvaluationError, to id: String, _ seen: inout RuleTrialResult) {
         do throws(EvaluationError) {
-            let row = try error.row(of: event, ruleID: definition.id, in: context)
+            let row = try event.errorRow(error, ruleID: definition.id, in: context)
             let encoding = definition.payloadEncoding.forErrors
             try render(actionID: id, name: id, row, encoding, &seen)
         } catch {

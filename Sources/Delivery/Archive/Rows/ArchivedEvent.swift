@@ -35,7 +35,11 @@ package final class ArchivedEvent: EventColumns {
     private static let kinds = Dictionary(
         uniqueKeysWithValues: EventName.allCases.map { (Array($0.rawValue.utf8), $0) })
 
-    package struct BadLine: Error { package let reason: String }
+    package struct BadLine: Error {
+        package let reason: String
+
+        package init(reason: String) { self.reason = reason }
+    }
 
     package init() {}
 

@@ -21,7 +21,9 @@ package final class SourceMessages: @unchecked Sendable {
     /// So many are committed.
     private var first = 0
 
-    package init(sourceID: String, server: String, version: ProtocolVersion, returnTopics: [String: Template], followsGap: Bool) {
+    package init(
+        sourceID: String, server: String, version: ProtocolVersion, returnTopics: [String: Template], followsGap: Bool
+    ) {
         self.sourceID = sourceID
         self.server = server
         self.version = version
@@ -57,4 +59,3 @@ package final class SourceMessages: @unchecked Sendable {
         if first > 0 { followsGap = false }
     }
 }
-

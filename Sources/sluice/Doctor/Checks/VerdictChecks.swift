@@ -1,5 +1,6 @@
 import Buffers
 import Control
+import RowQueue
 
 /// Repeats the health verdicts of rules, actions and listeners, and the states of sources. [ADR-0046]
 enum VerdictChecks {
