@@ -85,10 +85,10 @@ let commandLine = [
     program(
         "Sources/sluice",
         [
-            "Access", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control", "EMQXImport", "EMQXSyntax",
-            "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership", "Mesh", "NodeConfig",
-            "Replication", "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp", log,
-            .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            "Access", "AccessBackends", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control",
+            "EMQXImport", "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership",
+            "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp",
+            log, .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
         ], unoptimised)
@@ -118,17 +118,19 @@ let admin = [
     module(
         "Admin/Control",
         [
-            "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners",
-            "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
-            "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
+            "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine",
+            "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
         ], unoptimised),
     module(
-        "Admin/Setup", ["Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"], unoptimised),
+        "Admin/Setup",
+        ["Access", "AccessBackends", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"],
+        unoptimised),
     module(
         "Admin/EMQXImport",
         [
-            "Access", "Buffers", "Compression", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "Membership",
-            "Mesh", "NodeConfig", "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics",
+            "Access", "AccessBackends", "Buffers", "Compression", "ConfigSchema", "Cryptography", "EMQXSyntax",
+            "JSONTree", "Membership", "Mesh", "NodeConfig", "RuleEngine", "RuleFiles", "Sinks", "TLS", "Topics",
         ], unoptimised),
     module("Admin/Bench", ["Buffers", "MQTTClient", "MQTTCodec", "TLS", "Topics", nioCore, nioPosix]),
     module("Admin/DashboardAssets", [], plugins: ["EmbedDashboard"]),
@@ -160,6 +162,12 @@ let broker = [
 
 let mqtt = [
     module(
+        "MQTT/AccessBackends",
+        [
+            "Access", "Buffers", "ConfigSchema", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL", "Redis", "RuleEngine",
+            log,
+        ]),
+    module(
         "MQTT/Listeners",
         [
             "Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CLinux", "CSSL", log, nioCore,
@@ -168,9 +176,8 @@ let mqtt = [
     module(
         "MQTT/Access",
         [
-            "Buffers", "ConfigSchema", "Cryptography", "EMQXSyntax", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL",
-            "Redis", "RuleEngine", "Topics", "CCrypt", "CPCRE2", "CUnistring", log,
-            .product(name: "SwiftASN1", package: "swift-asn1"),
+            "Buffers", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "Topics", "CCrypt", "CPCRE2",
+            "CUnistring", log, .product(name: "SwiftASN1", package: "swift-asn1"),
         ]),
     module("MQTT/MQTTCodec", ["Buffers", "Topics"]),
     module("MQTT/Topics", ["Buffers"]),
@@ -293,9 +300,9 @@ let testsAndBenchmarks = [
     program(
         "Tests/Simulation",
         [
-            "Access", "Broker", "Buffers", "ClusterSimulation", "ConfigSchema", "Control", "Dispatcher", "History",
-            "JSONTree", "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue",
-            "RuleSets", "Storage", "CFibers", log,
+            "Access", "AccessBackends", "Broker", "Buffers", "ClusterSimulation", "ConfigSchema", "Control",
+            "Dispatcher", "History", "JSONTree", "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig",
+            "Replication", "RowQueue", "RuleSets", "Storage", "CFibers", log,
         ], exclude: ["known-failures.txt", "planted-faults.toml"]),
     // A simulated network for the real mesh.
     helper("Tests/ClusterSimulation", ["Buffers", "Mesh", nioCore]),
@@ -317,7 +324,7 @@ let testsAndBenchmarks = [
             "Buffers", "ClusterSimulation", "Consensus", "Membership", "Mesh", "TLS", "TLSChannel", "Topics", log,
             nioCore, nioPosix,
         ]),
-    tests("ConfigSchemaTests", ["ConfigSchema", "NodeConfig"]),
+    tests("ConfigSchemaTests", ["AccessBackends", "ConfigSchema", "NodeConfig"]),
     tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
     tests("CryptographyTests", ["Cryptography"]),
     tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),

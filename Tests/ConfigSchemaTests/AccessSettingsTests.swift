@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -7,7 +8,7 @@ struct AccessSettingsTests {
         let environment = Environment(variables: variables) { path in
             path == "sluice.yaml" ? Array(yaml.utf8) : path == "/secret" ? Array("from-file\n".utf8) : nil
         }
-        return BrokerConfiguration.load(file: "sluice.yaml", environment: environment)
+        return BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full)
     }
 
     private let open = "listeners: {tcp: {a: {bind: 1883}}}\n"

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -15,7 +16,8 @@ struct BrokerConfigurationTests {
             default: nil
             }
         }
-        return BrokerConfiguration.load(file: yaml == nil ? nil : "sluice.yaml", environment: environment)
+        return BrokerConfiguration.load(
+            file: yaml == nil ? nil : "sluice.yaml", environment: environment, catalogue: .full)
     }
 
     private func problems(_ yaml: String?, _ variables: [String: String] = [:]) -> [String] {
@@ -251,7 +253,7 @@ struct BrokerConfigurationTests {
     }
 
     @Test func `a file that is not there or is no mapping is told`() {
-        let missing = BrokerConfiguration.load(file: "no.yaml", environment: Environment())
+        let missing = BrokerConfiguration.load(file: "no.yaml", environment: Environment(), catalogue: .full)
         #expect(
             missing.problems.map(\.headline) == ["no.yaml:1:1: error ENV002: the configuration file cannot be read"])
         #expect(problems("- a\n") == ["sluice.yaml:1:1: error YAML005: the configuration must be a mapping of keys"])

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -11,7 +12,7 @@ import Testing
             file: "c.yaml",
             environment: Environment(
                 variables: variables,
-                readFile: { $0 == "c.yaml" ? Array(text.utf8) : files.contains($0) ? [0x2D] : nil }))
+                readFile: { $0 == "c.yaml" ? Array(text.utf8) : files.contains($0) ? [0x2D] : nil }), catalogue: .full)
     }
 
     @Test func `A node that says nothing of a cluster waits for a join by hand`() throws {

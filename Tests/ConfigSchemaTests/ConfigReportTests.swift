@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -6,7 +7,7 @@ import Testing
     private func report(_ text: String, _ variables: [String: String] = [:]) throws -> ConfigReport {
         let files = ["sluice.yaml": text, "/run/secret": "secret"]
         let environment = Environment(variables: variables) { files[$0].map { Array($0.utf8) } }
-        let loaded = BrokerConfiguration.load(file: "sluice.yaml", environment: environment)
+        let loaded = BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full)
         return try #require(loaded.configuration, "\(loaded.problems)").report
     }
 
@@ -60,7 +61,7 @@ import Testing
         let text = "authentication: [{mechanism: password_based, backend: http, url: \"http://me:canary@host/a\"}]\n"
         let loaded = BrokerConfiguration.load(
             file: "sluice.yaml",
-            environment: Environment(variables: [:]) { $0 == "sluice.yaml" ? Array(text.utf8) : nil })
+            environment: Environment(variables: [:]) { $0 == "sluice.yaml" ? Array(text.utf8) : nil }, catalogue: .full)
         #expect(loaded.configuration == nil)
         #expect(loaded.problems.map(\.code) == [.literalSecret])
         #expect(!ProblemRenderer().render(loaded.problems).contains("canary"))

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -5,7 +6,7 @@ import Testing
 struct EMQXCompatibilityTests {
     private func load(_ yaml: String = "", _ variables: [String: String] = [:]) -> BrokerConfiguration.Loaded {
         let environment = Environment(variables: variables) { $0 == "a.yaml" ? Array(yaml.utf8) : nil }
-        return BrokerConfiguration.load(file: "a.yaml", environment: environment)
+        return BrokerConfiguration.load(file: "a.yaml", environment: environment, catalogue: .full)
     }
 
     @Test func `a variable may set a whole root`() throws {

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -49,7 +50,7 @@ struct NetworkAddressTests {
                     """.utf8) : nil
         }
         let configuration = try #require(
-            BrokerConfiguration.load(file: "sluice.yaml", environment: environment).configuration)
+            BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full).configuration)
         let listeners = configuration.listeners
         #expect(listeners.map(\.proxyMode) == [.on, .auto, .off])
         #expect(listeners[0].proxyTimeout == 5000)
@@ -73,7 +74,8 @@ struct NetworkAddressTests {
         let environment = Environment(variables: [:]) { path in
             path == "sluice.yaml" ? Array("listeners: {tcp: {a: {\(bind)\(line)}}}".utf8) : nil
         }
-        let problems = BrokerConfiguration.load(file: "sluice.yaml", environment: environment).problems
+        let problems = BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full)
+            .problems
         #expect(problems.contains { $0.headline.contains(expected) }, "\(problems.map(\.headline))")
     }
 }

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
@@ -10,7 +11,7 @@ import Testing
         let environment = Environment(variables: variables) { path in
             path == "sluice.yaml" ? Array(yaml.utf8) : directory[path].map { Array($0.utf8) }
         }
-        return BrokerConfiguration.load(file: "sluice.yaml", environment: environment, shared: shared)
+        return BrokerConfiguration.load(file: "sluice.yaml", environment: environment, shared: shared, catalogue: .full)
     }
 
     @Test func `a setting wins over the file and loses to a variable`() throws {
@@ -94,7 +95,7 @@ import Testing
 
     @Test func `what is wrong behind a dotted name is told with its place`() throws {
         let parsed = YAMLParser.parse(SourceFile(name: "all.yaml", text: "mqtt.max_inflight: 7\nmqtt.nonsense: 3\n"))
-        let problems = BrokerConfiguration.problems(in: try #require(parsed.documents.first))
+        let problems = BrokerConfiguration.problems(in: try #require(parsed.documents.first), catalogue: .full)
         #expect(problems.map(\.line) == [2] && problems[0].message.contains("\"nonsense\" in mqtt"), "\(problems)")
     }
 

@@ -1,10 +1,12 @@
+import AccessBackends
 import ConfigSchema
 import NodeConfig
 import Testing
 
 struct ValueSpellingTests {
     private func load(_ text: String) -> BrokerConfiguration.Loaded {
-        BrokerConfiguration.load(file: "c.yaml", environment: Environment { $0 == "c.yaml" ? Array(text.utf8) : nil })
+        BrokerConfiguration.load(
+            file: "c.yaml", environment: Environment { $0 == "c.yaml" ? Array(text.utf8) : nil }, catalogue: .full)
     }
 
     @Test func `quoted numbers and keywords in another case give the same configuration`() throws {

@@ -1,3 +1,4 @@
+package import Access
 package import ConfigSchema
 
 extension BrokerConfiguration {
@@ -15,8 +16,10 @@ extension BrokerConfiguration {
     ///   - shared: what is set for all nodes; nil for what the data directory has of it, as far as it goes with
     ///     the file.
     package static func load(
-        file: String?, environment: Environment, ignoring: Set<String> = [], shared: SharedSettings? = nil
+        file: String?, environment: Environment, ignoring: Set<String> = [], shared: SharedSettings? = nil,
+        catalogue: AccessCatalogue
     ) -> Loaded {
+        let schema = (fields: fields(catalogue), catalogue: catalogue)
         var source = SourceFile(name: "configuration", bytes: [])
         if let file {
             guard let bytes = environment.readFile(file) else {
@@ -27,8 +30,8 @@ extension BrokerConfiguration {
             }
             source = SourceFile(name: file, bytes: bytes)
         }
-        let own = load(source, nil, environment, ignoring)
-        if let shared { return shared.values.isEmpty ? own : load(source, shared, environment, ignoring) }
+        let own = load(source, nil, environment, ignoring, schema)
+        if let shared { return shared.values.isEmpty ? own : load(source, shared, environment, ignoring, schema) }
         guard let directory = own.configuration?.node.dataDirectory else { return own }
         let path = directory + "/" + SharedSettings.fileName
         guard let bytes = environment.readFile(path) else { return own }
@@ -38,9 +41,9 @@ extension BrokerConfiguration {
         }
         // The file may have changed since: what does not go with it is left out.
         let (valid, left) = SharedSettings(tree).validPart {
-            load(source, $0, environment, ignoring).problems.filter { $0.severity == .error }
+            load(source, $0, environment, ignoring, schema).problems.filter { $0.severity == .error }
         }
-        var loaded = valid.values.isEmpty ? own : load(source, valid, environment, ignoring)
+        var loaded = valid.values.isEmpty ? own : load(source, valid, environment, ignoring, schema)
         loaded.problems += left.map { problem in
             var problem = problem
             problem.severity = .warning
@@ -52,25 +55,27 @@ extension BrokerConfiguration {
 
     /// Reads what is needed to find a node and its files: the keys of `node` and `cluster`. The others may be wrong, and secrets may be
     /// where only the node itself gets at them.
-    package static func find(file: String?, environment: Environment) -> Loaded {
+    package static func find(file: String?, environment: Environment, catalogue: AccessCatalogue) -> Loaded {
         var source = SourceFile(name: "configuration", bytes: [])
         if let file {
-            guard let bytes = environment.readFile(file) else { return load(file: file, environment: environment) }
+            guard let bytes = environment.readFile(file) else {
+                return load(file: file, environment: environment, catalogue: catalogue)
+            }
             source = SourceFile(name: file, bytes: bytes)
         }
-        return load(source, nil, environment, [], onlyFinds: true)
+        return load(source, nil, environment, [], (fields(catalogue), catalogue), onlyFinds: true)
     }
 
     /// What is wrong with a part of a configuration by itself, where it stands. It may have dotted names.
-    package static func problems(in part: YAMLNode) -> [ConfigProblem] {
+    package static func problems(in part: YAMLNode, catalogue: AccessCatalogue) -> [ConfigProblem] {
         var context = ReadContext()
-        _ = fields.read(part.unfolded, &context)
+        _ = fields(catalogue).read(part.unfolded, &context)
         return context.problems.filter { $0.severity == .error }
     }
 
     private static func load(
         _ source: SourceFile, _ shared: SharedSettings?, _ environment: Environment, _ ignoring: Set<String>,
-        onlyFinds: Bool = false
+        _ schema: (fields: FieldSet, catalogue: AccessCatalogue), onlyFinds: Bool = false
     ) -> Loaded {
         let parsed = YAMLParser.parse(source)
         var problems = parsed.problems
@@ -96,7 +101,7 @@ extension BrokerConfiguration {
         }
         var variableProblems: [ConfigProblem] = []
         let variables = environment.variables.filter { !ignoring.contains($0.key) }
-        root = EnvironmentOverrides.apply(variables, to: root, &variableProblems)
+        root = EnvironmentOverrides.apply(variables, to: root, fields: schema.fields, &variableProblems)
         if onlyFinds {
             root.content = .mapping((root.entries ?? []).filter { ["node", "cluster"].contains($0.name) })
         } else {
@@ -108,13 +113,13 @@ extension BrokerConfiguration {
             root = root.withoutUnresolved
         }
         var context = ReadContext()
-        guard let values = fields.read(root, &context) else {
+        guard let values = schema.fields.read(root, &context) else {
             return Loaded(
                 configuration: nil,
                 problems: (problems + context.problems.refusingLiteralSecrets()).sortedByPlace().withoutSecretLines())
         }
         let keys = KeySection(values)
-        var configuration = BrokerConfiguration(keys)
+        var configuration = BrokerConfiguration(keys, catalogue: schema.catalogue)
         configuration.shared = shared ?? SharedSettings()
         configuration.checkAddresses(&context)
         for file in keys.files where environment.readFile(file.path) == nil {

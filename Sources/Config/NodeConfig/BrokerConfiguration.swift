@@ -34,12 +34,14 @@ package struct BrokerConfiguration: Sendable {
     package var isClustered: Bool { cluster.isConfigured || node.role == .replicant || rules.source == .cluster }
 
     /// Every key at its default, and no listener.
-    package static let defaults = BrokerConfiguration(KeySection())
+    package static let defaults = BrokerConfiguration(KeySection(), catalogue: .builtIn)
 
     /// Every key.
-    static let fields = KeySection.fields("the configuration") { BrokerConfiguration($0) }
+    static func fields(_ catalogue: AccessCatalogue) -> FieldSet {
+        KeySection.fields("the configuration") { BrokerConfiguration($0, catalogue: catalogue) }
+    }
 
-    init(_ keys: KeySection) {
+    init(_ keys: KeySection, catalogue: AccessCatalogue) {
         let values = keys.values ?? .defaults
         self.values = { values }
         report = ConfigReport(values)
@@ -49,8 +51,8 @@ package struct BrokerConfiguration: Sendable {
                 "cluster",
                 doc: "Cluster membership. A node that sets any of these keys accepts other nodes."),
             isConfigured: keys.isSet("cluster"))
-        listeners = ListenerOptions.all(keys.group("listeners", doc: "Where clients connect."))
-        mqtt = MQTTZone(root: keys)
+        listeners = ListenerOptions.all(keys.group("listeners", doc: "Where clients connect."), catalogue: catalogue)
+        mqtt = MQTTZone(root: keys, catalogue: catalogue)
         let system = keys.group("sys_topics", doc: "The `$SYS` topics.")
         sysTopics = SysTopicSettings(system)
         mqtt.topics.events = SystemEventOptions(
@@ -92,7 +94,7 @@ package struct BrokerConfiguration: Sendable {
         prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus scrape `prometheus.listen`"))
 
         api = APISettings(root: keys)
-        access = AccessSettings(root: keys)
+        access = AccessSettings(root: keys, catalogue: catalogue)
         access.listeners = listeners.map { [access] listener in
             let list = keys.values?.node.at("listeners", listener.kind.rawValue, listener.name, "authentication")
             return ListenerAccess(
@@ -116,12 +118,13 @@ package struct BrokerConfiguration: Sendable {
 
     // MARK: Changes at run time
 
-    /// The dotted keys that are declared `live`.
-    package static let liveKeys = Set(fields.livePaths)
+    /// The dotted keys that are declared `live`. No authenticator or source has one.
+    package static let liveKeys = Set(fields(.builtIn).livePaths)
 
     /// This configuration with the ``liveKeys`` of another.
     package func adoptingLiveKeys(of other: BrokerConfiguration) -> BrokerConfiguration {
-        var adopted = BrokerConfiguration(KeySection(values().adoptingLiveKeys(of: other.values())))
+        var adopted = BrokerConfiguration(
+            KeySection(values().adoptingLiveKeys(of: other.values())), catalogue: access.catalogue)
         adopted.shared = other.shared
         return adopted
     }

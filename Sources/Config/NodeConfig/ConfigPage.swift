@@ -2,7 +2,7 @@ import ConfigSchema
 
 /// The reference page of the configuration: docs/reference/config.md.
 package enum ConfigPage {
-    package static func markdown() -> String {
+    package static func markdown(_ reference: ConfigReference) -> String {
         let head = """
             # Configuration keys
 
@@ -12,8 +12,8 @@ package enum ConfigPage {
 
 
             """
-        return head + ConfigReference.chapters.map(text).joined() + "## Other EMQX root keys\n\nNot supported yet: "
-            + code(ConfigReference.unsupportedRoots) + ".\n"
+        return head + reference.chapters.map(text).joined() + "## Other EMQX root keys\n\nNot supported yet: "
+            + code(reference.unsupportedRoots) + ".\n"
     }
 
     private static func text(_ chapter: ConfigReference.Chapter) -> String {

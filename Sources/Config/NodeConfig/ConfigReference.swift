@@ -1,8 +1,8 @@
-import Access
+package import Access
 package import ConfigSchema
 
 /// The declared keys of the configuration, by section.
-package enum ConfigReference {
+package struct ConfigReference: Sendable {
     /// A key as the page shows it.
     package struct Row: Sendable {
         /// From the root: `listeners.tcp.<name>.bind`, `rewrite[].re`.
@@ -26,17 +26,23 @@ package enum ConfigReference {
         var types: [(name: String, path: String, section: Section)] = []
     }
 
-    private static let roots = BrokerConfiguration.fields
-
-    static let chapters = roots.fields.filter { !($0 is UnsupportedField) }.map { chapter($0) }
+    let chapters: [Chapter]
+    /// EMQX's other features, whose roots are answered with "not supported yet".
+    let unsupportedRoots: [String]
 
     /// One for each root, and one for each type of listener, authenticator and source.
-    package static let sections: [Section] = chapters.flatMap { [$0.section] + $0.types.map(\.section) }
+    package var sections: [Section] { chapters.flatMap { [$0.section] + $0.types.map(\.section) } }
 
-    /// EMQX's other features, whose roots are answered with "not supported yet".
-    package static let unsupportedRoots = roots.fields.filter { $0 is UnsupportedField }.map(\.name)
+    package init(catalogue: AccessCatalogue) {
+        let roots = BrokerConfiguration.fields(catalogue)
+        chapters = roots.fields.filter { !($0 is UnsupportedField) }.map {
+            Self.chapter($0, roots.emqxNames[$0.name], catalogue)
+        }
+        unsupportedRoots = roots.fields.filter { $0 is UnsupportedField }.map(\.name)
+    }
 
-    private static func chapter(_ root: any ConfigField) -> Chapter {
+    private static func chapter(_ root: any ConfigField, _ emqxName: EMQXName?, _ catalogue: AccessCatalogue) -> Chapter
+    {
         guard root.name != "listeners" else {
             let kinds = (root.nested?.fields ?? []).filter { !($0 is UnsupportedField) }
             return Chapter(
@@ -47,10 +53,10 @@ package enum ConfigReference {
                     return (kind.name, title + ".<name>", section)
                 })
         }
-        let section = Section(title: root.name, doc: root.doc, rows: rows(root, roots.emqxNames[root.name], below: ""))
+        let section = Section(title: root.name, doc: root.doc, rows: rows(root, emqxName, below: ""))
         switch root.name {
-        case "authentication": return chapter(section, list: root.name, AuthenticatorSettings.variants)
-        case "authorization": return chapter(section, list: "authorization.sources", SourceSettings.variants)
+        case "authentication": return chapter(section, list: root.name, catalogue.authenticators.variants)
+        case "authorization": return chapter(section, list: "authorization.sources", catalogue.sources.variants)
         default: return Chapter(section: section)
         }
     }
@@ -85,5 +91,7 @@ package enum ConfigReference {
 
 extension JSONSchema {
     /// The schema of `sluice.yaml`, as indented JSON.
-    package static var configuration: String { text(title: "Sluice configuration", BrokerConfiguration.fields) }
+    package static func configuration(catalogue: AccessCatalogue) -> String {
+        text(title: "Sluice configuration", BrokerConfiguration.fields(catalogue))
+    }
 }

@@ -1,6 +1,6 @@
 /// What waits, by the address for which it is done: addresses take turns, so that who asks by the thousand waits behind himself
 /// and nobody else does.
-struct Turns<Element: Sendable>: Sendable {
+package struct Turns<Element: Sendable>: Sendable {
     private struct Lane: Sendable {
         var arrived: [Element] = []
         /// What came first stands last.
@@ -31,19 +31,21 @@ struct Turns<Element: Sendable>: Sendable {
     /// The addresses that have something waiting, each once, who comes next last.
     private var turns: [String] = []
     private var later: [String] = []
-    private(set) var count = 0
-    var isEmpty: Bool { count == 0 }
+    package private(set) var count = 0
+    package var isEmpty: Bool { count == 0 }
 
-    func count(of address: String) -> Int { lanes[address]?.count ?? 0 }
+    package init() {}
 
-    mutating func append(_ element: Element, for address: String) {
+    package func count(of address: String) -> Int { lanes[address]?.count ?? 0 }
+
+    package mutating func append(_ element: Element, for address: String) {
         if lanes[address] == nil { later.append(address) }
         lanes[address, default: Lane()].arrived.append(element)
         count += 1
     }
 
     /// The first of the address whose turn it is.
-    mutating func popFirst() -> Element? {
+    package mutating func popFirst() -> Element? {
         if turns.isEmpty {
             turns = later.reversed()
             later = []
@@ -58,7 +60,7 @@ struct Turns<Element: Sendable>: Sendable {
         return first
     }
 
-    mutating func removeAll(where isOver: (Element) -> Bool) -> [Element] {
+    package mutating func removeAll(where isOver: (Element) -> Bool) -> [Element] {
         var removed: [Element] = []
         for address in Array(lanes.keys) {
             guard let over = lanes[address]?.removeAll(where: isOver), !over.isEmpty else { continue }

@@ -1,6 +1,6 @@
 import Glibc
 
-func unixSeconds() -> Int64 {
+package func unixSeconds() -> Int64 {
     var time = timespec()
     clock_gettime(CLOCK_REALTIME, &time)
     return Int64(time.tv_sec)

@@ -1,3 +1,4 @@
+import AccessBackends
 import ArgumentParser
 import NodeConfig
 
@@ -39,8 +40,9 @@ struct Config: ParsableCommand {
         @Flag(help: "Print the reference page, docs/reference/config.md.") var markdown = false
 
         func run() throws {
-            if markdown { return print(ConfigPage.markdown(), terminator: "") }
-            let rows = ConfigReference.sections.flatMap(\.rows).filter { row in
+            let reference = ConfigReference(catalogue: .full)
+            if markdown { return print(ConfigPage.markdown(reference), terminator: "") }
+            let rows = reference.sections.flatMap(\.rows).filter { row in
                 key.map { row.path == $0 || row.path.hasPrefix($0 + ".") || row.path.hasPrefix($0 + "[") } ?? true
             }
             guard !rows.isEmpty else {

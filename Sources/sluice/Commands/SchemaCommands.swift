@@ -1,3 +1,4 @@
+import AccessBackends
 import ArgumentParser
 import ConfigSchema
 import RuleFiles
@@ -22,6 +23,6 @@ extension Config {
 
         @Flag(help: "The output is JSON with or without this flag.") var json = false
 
-        func run() { print(JSONSchema.configuration) }
+        func run() { print(JSONSchema.configuration(catalogue: .full)) }
     }
 }

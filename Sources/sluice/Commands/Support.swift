@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import ArgumentParser
 import ConfigSchema
 import FoundationEssentials
@@ -26,7 +27,7 @@ enum Configuration {
     /// begin at the file's folder.
     /// - Throws: after all problems have been printed.
     static func find(_ file: String?) throws -> BrokerConfiguration {
-        try inFolder(of: file) { BrokerConfiguration.find(file: $0, environment: .process()) }
+        try inFolder(of: file) { BrokerConfiguration.find(file: $0, environment: .process(), catalogue: .full) }
     }
 
     /// The configuration of a node in that file, with variables and what is set for all nodes.
@@ -34,7 +35,7 @@ enum Configuration {
     /// - Throws: after all problems have been printed.
     static func load(_ file: String?) throws -> BrokerConfiguration {
         try inFolder(of: file) {
-            let loaded = BrokerConfiguration.load(file: $0, environment: .process())
+            let loaded = BrokerConfiguration.load(file: $0, environment: .process(), catalogue: .full)
             Problems.print(loaded.configuration?.identityWarnings(in: .process()) ?? [])
             return loaded
         }
@@ -42,7 +43,7 @@ enum Configuration {
 
     /// The same for the node itself, which goes on in the file's folder.
     static func enter(_ file: String?) throws -> BrokerConfiguration {
-        try enter(file) { BrokerConfiguration.load(file: $0, environment: .process()) }
+        try enter(file) { BrokerConfiguration.load(file: $0, environment: .process(), catalogue: .full) }
     }
 
     private static func inFolder(

@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import Broker
 import ClusterSimulation
 import ConfigSchema
@@ -96,7 +97,7 @@ final class NodeProcess: @unchecked Sendable {
         let environment = Environment { [files, text = node.configuration] path in
             path == Self.configurationFile ? Array(text.utf8) : try? files.readFile(path)
         }
-        let loaded = BrokerConfiguration.load(file: Self.configurationFile, environment: environment)
+        let loaded = BrokerConfiguration.load(file: Self.configurationFile, environment: environment, catalogue: .full)
         guard let configuration = loaded.configuration else {
             throw RunningCluster.Failure("the configuration is invalid: \(loaded.problems.map(\.headline))")
         }

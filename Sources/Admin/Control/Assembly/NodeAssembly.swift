@@ -1,4 +1,5 @@
 package import Access
+import AccessBackends
 package import Broker
 import Buffers
 package import ConfigSchema
@@ -40,7 +41,8 @@ package struct NodeAssembly: Sendable {
         member?.guardData { access.holdings(joining: $0) }
         let settings = SettingsDeployment(
             configuration, node: node, store: member?.store, memberID: { member?.identity.id ?? 0 },
-            load: { BrokerConfiguration.load(file: file, environment: environment, shared: $0) }, logger: logger)
+            load: { BrokerConfiguration.load(file: file, environment: environment, shared: $0, catalogue: .full) },
+            logger: logger)
         applyClusterState = {
             settings.applyClusterState()
             access.applyClusterState()

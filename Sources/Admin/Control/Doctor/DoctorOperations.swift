@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import Archive
 import Broker
 import ConfigSchema
@@ -39,7 +40,7 @@ extension DoctorFacts {
             configuration: active, file: plane.configurationFile, rules: definitions, access: AccessSurvey(control),
             archiveFiles: archiveFiles, bufferedBytes: Dictionary(sinks.map { ($0.id, $0.bufferedBytes) }) { $0 + $1 },
             isInNode: true)
-        let loaded = BrokerConfiguration.load(file: plane.configurationFile, environment: .process())
+        let loaded = BrokerConfiguration.load(file: plane.configurationFile, environment: .process(), catalogue: .full)
         self.init(node: plane.nodeName, installation: survey.installation)
         diagnostics = Diagnostic.all(loaded, isInNode: true)
         // The alarm rules_not_loaded has the errors of the rule files.
@@ -69,7 +70,7 @@ extension DoctorFacts {
     /// folder. Blocks.
     /// - Parameter name: stands for the node's if the configuration cannot be loaded.
     package init(readingFilesOf name: String, configuration file: String?, withSupport: Bool) throws(ControlError) {
-        let loaded = BrokerConfiguration.load(file: file, environment: .process())
+        let loaded = BrokerConfiguration.load(file: file, environment: .process(), catalogue: .full)
         self.init(node: loaded.configuration?.node.name ?? name, diagnostics: Diagnostic.all(loaded, isInNode: false))
         guard let configuration = loaded.configuration else { return }
         var definitions = RuleSetDefinition()

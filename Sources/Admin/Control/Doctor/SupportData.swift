@@ -1,3 +1,4 @@
+import AccessBackends
 import Broker
 import ConfigSchema
 import Dispatcher
@@ -80,7 +81,7 @@ enum SupportData {
         let report = configuration.report.json().flatMap { JSONValue(Array($0.utf8)) } ?? .null
         let shown = try ViewerRedaction.redacted(response: report)
         func bare(_ text: String) -> String { text.filter { $0 != "\"" && $0 != " " } }
-        let rows = ConfigReference.sections.flatMap(\.rows).filter { $0.field.nested == nil }
+        let rows = ConfigReference(catalogue: .full).sections.flatMap(\.rows).filter { $0.field.nested == nil }
         var result: [String: JSONValue] = [:]
         for (path, rows) in Dictionary(grouping: rows, by: \.path) {
             let steps = path.replacing("[]", with: ".[]").split(separator: ".").map(String.init)

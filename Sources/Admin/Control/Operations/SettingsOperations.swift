@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import ConfigSchema
 package import JSONTree
 import NodeConfig
@@ -151,7 +152,7 @@ package enum SettingsOperations {
             switch error {
             case .other(let error): throw error
             case .invalid(let problems):
-                let inFile = file.map { BrokerConfiguration.problems(in: $0) } ?? []
+                let inFile = file.map { BrokerConfiguration.problems(in: $0, catalogue: .full) } ?? []
                 throw ControlError(
                     .rejected,
                     "nothing was changed:\n"

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import EMQXSyntax
 import NodeConfig
@@ -114,15 +115,17 @@ extension Draft {
 
 /// The declared keys of `sluice.yaml`, regrouped from the reference's rows.
 enum ConfigurationFields {
+    private static let sections = ConfigReference(catalogue: .full).sections
+
     /// - Parameter path: such as `mqtt`, `listeners.tcp` or `auto_subscribe.topics`.
     static func below(_ path: String) -> FieldSet {
-        let rows = ConfigReference.sections.flatMap(\.rows)
+        let rows = sections.flatMap(\.rows)
         return rows.first { $0.path == path }?.field.nested ?? group(rows, below: path)
     }
 
     /// The keys of one kind of list entry; nil if Sluice lacks that kind.
     static func variant(_ title: String, of path: String) -> FieldSet? {
-        ConfigReference.sections.first { $0.title == "\(path): \(title)" }.map { group($0.rows, below: path + "[]") }
+        sections.first { $0.title == "\(path): \(title)" }.map { group($0.rows, below: path + "[]") }
     }
 
     private static func group(_ rows: [ConfigReference.Row], below path: String) -> FieldSet {

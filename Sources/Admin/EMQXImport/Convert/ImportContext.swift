@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import ConfigSchema
 import EMQXSyntax
 import NodeConfig
@@ -50,7 +51,8 @@ final class ImportContext {
     func load(configuration text: String, adding more: [OutputFile] = []) -> BrokerConfiguration.Loaded {
         let file = OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
         return BrokerConfiguration.load(
-            file: file.path, environment: environment(adding: more + [file]), shared: SharedSettings())
+            file: file.path, environment: environment(adding: more + [file]), shared: SharedSettings(), catalogue: .full
+        )
     }
 }
 

@@ -1,4 +1,5 @@
 import Access
+import AccessBackends
 import ConfigSchema
 import Cryptography
 import FoundationEssentials
@@ -105,7 +106,8 @@ struct SetupFiles {
         let contents = Dictionary(files.map { ($0.path, $0.bytes) }) { first, _ in first }
         for node in nodes {
             let environment = Environment { contents["\(node.label)/\($0)"] }
-            let problems = BrokerConfiguration.load(file: "sluice.yaml", environment: environment).problems
+            let problems = BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full)
+                .problems
             guard let problem = problems.first else { continue }
             throw SetupError("The configuration of \(node.label) would be invalid: \(problem.headline)")
         }

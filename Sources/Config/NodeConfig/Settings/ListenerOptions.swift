@@ -93,7 +93,7 @@ package struct ListenerOptions: Sendable {
 
     /// A listener with every other key at its default, and without certificates.
     package init(kind: Kind, name: String, host: String, port: Int) {
-        self.init(kind, name, KeySection())
+        self.init(kind, name, KeySection(), .builtIn)
         bind = BindAddress(host: host, port: port)
         tls = nil
     }
@@ -101,19 +101,20 @@ package struct ListenerOptions: Sendable {
     private static let enable = Field("enable", .bool, default: true, aliases: ["enabled"], doc: "Whether it listens.")
 
     /// The enabled listeners.
-    static func all(_ keys: KeySection) -> [ListenerOptions] {
+    static func all(_ keys: KeySection, catalogue: AccessCatalogue) -> [ListenerOptions] {
         let kinds: [(Kind, String)] = [
             (.tcp, "MQTT over TCP."), (.ssl, "MQTT over TLS."), (.ws, "MQTT over WebSocket."),
             (.wss, "MQTT over WebSocket over TLS."),
         ]
         let listeners = kinds.flatMap { kind, doc in
-            keys.map(kind.rawValue, doc: doc, skipping: { !$0[enable] }, of: { ListenerOptions(kind, $0, $1) })
+            keys.map(
+                kind.rawValue, doc: doc, skipping: { !$0[enable] }, of: { ListenerOptions(kind, $0, $1, catalogue) })
         }
         keys.accept(UnsupportedField("quic"))
         return listeners
     }
 
-    private init(_ kind: Kind, _ name: String, _ keys: KeySection) {
+    private init(_ kind: Kind, _ name: String, _ keys: KeySection, _ catalogue: AccessCatalogue) {
         self.kind = kind
         self.name = name
         let address = Field(
@@ -193,7 +194,7 @@ package struct ListenerOptions: Sendable {
             doc:
                 "Whether clients are authenticated; quick_deny_anonymous refuses clients without credentials at once."
         )
-        authenticators = AuthenticatorSettings.list(keys, doc: "Replaces the root key for this listener.")
+        authenticators = catalogue.authenticators.list(keys, doc: "Replaces the root key for this listener.")
         allowsAnonymous = keys.declare(
             "allow_anonymous", .bool, emqx: .absent, doc: "Overrides the root key for this listener.")
         connectionRate = TokenRate(

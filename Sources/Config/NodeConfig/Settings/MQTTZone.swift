@@ -53,10 +53,10 @@ package struct MQTTZone: Sendable {
     package var attributeInitializers: [AttributeInitializer]
 
     /// The defaults.
-    package init() { self.init(root: KeySection()) }
+    package init() { self.init(root: KeySection(), catalogue: .builtIn) }
 
     /// A key cannot be `live` if clients have been told its value, or if listeners or stores are built with it.
-    init(root: KeySection) {
+    init(root: KeySection, catalogue: AccessCatalogue) {
         let mqtt = root.group("mqtt", doc: "MQTT features and limits.")
         idleTimeout = mqtt.declare(
             "idle_timeout", .durationOrInfinity, default: .at(.seconds(10)), live: true,
@@ -201,7 +201,7 @@ package struct MQTTZone: Sendable {
         topics = TopicOptions(root: root, mqtt: mqtt)
         attributeInitializers = mqtt.list(
             "client_attrs_init", doc: "Client attributes derived from CONNECT, in this order.",
-            of: AttributeInitializer.init)
+            of: { AttributeInitializer($0, catalogue: catalogue) })
         mqtt.accept(
             UnsupportedField("mqueue_priorities", accepts: "disabled"),
             UnsupportedField("mqueue_default_priority", accepts: "lowest"),

@@ -12,6 +12,8 @@ struct EMQXVariables {
     private(set) var problems: [ConfigProblem] = []
     /// The file as JSON, to find its `${env:…}` references.
     private let file: String
+    /// Every key of the configuration.
+    private let fields: FieldSet
     private var keyCount = 0
 
     /// Keys that all variables together may set: each costs one reading of the configuration.
@@ -22,8 +24,9 @@ struct EMQXVariables {
         "EMQX_NAME": "set EMQX_NODE__NAME to name@host", "EMQX_HOST": "set EMQX_NODE__NAME to name@host",
     ]
 
-    init(_ root: YAMLNode) {
+    init(_ root: YAMLNode, fields: FieldSet) {
         self.root = root
+        self.fields = fields
         file = root.json
     }
 
@@ -31,7 +34,7 @@ struct EMQXVariables {
         let path = EnvironmentOverrides.path((Self.aliases[name] ?? name).dropFirst(Self.prefix.count))
         let source = SourceFile(name: name, text: text, isVariable: true)
         var variable = Override(path: path, value: EnvironmentOverrides.value(source, text))
-        if path.count == 1, BrokerConfiguration.fields.field(named: path[0]) == nil, isReferenced(name) { return }
+        if path.count == 1, fields.field(named: path[0]) == nil, isReferenced(name) { return }
         if Self.isHOCON(variable.value, text) {
             do { variable = Override(path: path, value: try HOCONParser.value(source).node(from: source)) } catch {
                 return problems.append(Self.unreadable(variable, text, error))
@@ -63,7 +66,7 @@ struct EMQXVariables {
         let changed = override.applied(to: root)
         if override.value.isNull, override.value.text == "", current == nil || current?.kind == .mapping {
             problems.append(override.problem(.badValue, "is ignored: it is empty", severity: .warning, hint: nil))
-        } else if !Self.concernsAccess(override), let warning = Self.warning(about: override, in: changed) {
+        } else if !Self.concernsAccess(override), let warning = warning(about: override, in: changed) {
             problems.append(warning)
         } else {
             root = changed
@@ -91,9 +94,9 @@ struct EMQXVariables {
     }
 
     /// Why the override cannot be obeyed; nil if it can, or if only its value is wrong, which is an error as in the file.
-    private static func warning(about override: Override, in tree: YAMLNode) -> ConfigProblem? {
+    private func warning(about override: Override, in tree: YAMLNode) -> ConfigProblem? {
         var context = ReadContext()
-        _ = BrokerConfiguration.fields.read(tree, &context)
+        _ = fields.read(tree, &context)
         let source = override.value.source
         // A name such as `EMQX_NODE` may belong to a script rather than to the broker.
         let codes: [ProblemCode] = [.unknownKey, .notSupported] + (override.path.count == 1 ? [.wrongType] : [])
@@ -104,9 +107,9 @@ struct EMQXVariables {
             switch cause.code {
             case .notSupported: (cause.message, cause.hint)
             case .wrongType: ("its value has the wrong type for \(override.path[0])", nil)
-            default: ("it is not a configuration key", override.path.count == 1 ? hints[source.name] : cause.hint)
+            default: ("it is not a configuration key", override.path.count == 1 ? Self.hints[source.name] : cause.hint)
             }
-        let isPart = override.path != EnvironmentOverrides.path(source.name.dropFirst(prefix.count))
+        let isPart = override.path != EnvironmentOverrides.path(source.name.dropFirst(Self.prefix.count))
         let part = isPart ? " for \(override.path.joined(separator: "."))" : ""
         return override.problem(cause.code, "is ignored\(part): \(reason)", severity: .warning, hint: hint)
     }

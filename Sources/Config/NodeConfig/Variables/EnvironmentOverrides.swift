@@ -10,12 +10,14 @@ package enum EnvironmentOverrides {
 
     /// The tree with the `EMQX_…` variables applied, and then the `SLUICE_…` ones. A key of the file that differs only in case,
     /// or in `-` for `_`, is the one meant, so that `listeners.tcp.my-name` can be reached.
-    static func apply(_ variables: [String: String], to root: YAMLNode, _ problems: inout [ConfigProblem]) -> YAMLNode {
+    static func apply(
+        _ variables: [String: String], to root: YAMLNode, fields: FieldSet, _ problems: inout [ConfigProblem]
+    ) -> YAMLNode {
         func sorted(_ prefix: String) -> [(key: String, value: String)] {
             variables.filter { $0.key.hasPrefix(prefix) && !isOfKubernetes($0.key, $0.value) }
                 .sorted { isBefore($0.key, $1.key) }
         }
-        var emqx = EMQXVariables(root)
+        var emqx = EMQXVariables(root, fields: fields)
         // EMQX's own paths begin with this variable.
         let folder = "EMQX_ETC_DIR"
         for (name, text) in sorted(EMQXVariables.prefix) where name != folder {

@@ -31,7 +31,7 @@ package final class AuthenticationChain: Sendable {
     }
 
     private func isTokenLogin(_ request: AuthenticationRequest) -> Bool {
-        let count = links.count { $0.instance is TokenAuthenticator }
+        let count = links.count { $0.instance.takesTokens }
         let texts = [request.username, request.password.map { String(decoding: $0, as: UTF8.self) }].compactMap { $0 }
         return count == links.count || count > 0 && texts.contains(where: JSONWebToken.isPart)
     }

@@ -29,7 +29,7 @@ package struct AuthenticationRequest: Sendable {
         self.isUsernameCertified = isUsernameCertified
     }
 
-    func value(of placeholder: Template.Placeholder) -> [UInt8]? {
+    package func value(of placeholder: AccessTemplate.Placeholder) -> [UInt8]? {
         switch placeholder {
         case .clientID: clientID.bytes
         case .username: username?.bytes
@@ -74,7 +74,7 @@ package enum AuthenticationRefusal: String, Sendable {
     case busy
 }
 
-enum AuthenticationStep: Sendable {
+package enum AuthenticationStep: Sendable {
     /// Not one of mine: the next is asked.
     /// - Parameter sawCredentials: whether there was something to look at.
     case ignore(sawCredentials: Bool)
@@ -83,9 +83,11 @@ enum AuthenticationStep: Sendable {
 }
 
 /// One of the chain. Called on a thread that may compute for a while; `done` is called once, on any thread.
-protocol Authenticator: ChainMember {
+package protocol Authenticator: ChainMember {
     /// Whether it waits for somebody else, so that what follows it goes back to the threads that compute.
     var isRemote: Bool { get }
+    /// Whether its clients log in with a JSON Web Token.
+    var takesTokens: Bool { get }
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void)
     /// Reads again what may have changed; on failure what was read before stays in force.
     /// - Returns: the users that it does not know any more, by their names in UTF-8.
@@ -93,6 +95,7 @@ protocol Authenticator: ChainMember {
 }
 
 extension Authenticator {
-    var isRemote: Bool { false }
-    func reload() throws(AccessFailure) -> Set<[UInt8]> { [] }
+    package var isRemote: Bool { false }
+    package var takesTokens: Bool { false }
+    package func reload() throws(AccessFailure) -> Set<[UInt8]> { [] }
 }

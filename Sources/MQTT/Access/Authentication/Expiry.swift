@@ -11,7 +11,7 @@ package struct Expiry: Sendable {
     /// - Parameters:
     ///   - name: of the claim, for the error.
     ///   - seconds: nil if the claim is not a number.
-    init(_ name: String, seconds: Int64?, disconnects: Bool) throws(AccessFailure) {
+    package init(_ name: String, seconds: Int64?, disconnects: Bool) throws(AccessFailure) {
         guard let seconds, (0...Self.maxSeconds).contains(seconds) else {
             throw AccessFailure("\(name) must be a number of seconds (not milliseconds) since 1970")
         }

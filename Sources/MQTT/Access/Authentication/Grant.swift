@@ -1,15 +1,21 @@
-import JSONTree
+package import JSONTree
 
 /// What an authenticator that lets a client in says of it.
-struct Grant: Sendable {
-    var isSuperuser = false
+package struct Grant: Sendable {
+    var isSuperuser: Bool
     var rules: AccessRules?
-    var expiry: Expiry?
+    package var expiry: Expiry?
     /// Who the session belongs to; nil for the user name.
-    var owner: String?
+    package var owner: String?
     /// There was no user name, or it was a secret: the owner replaces it.
-    var replacesUsername = false
+    package var replacesUsername: Bool
     var attributes = ClientAttributes()
+
+    package init(isSuperuser: Bool = false, owner: String? = nil, replacesUsername: Bool = false) {
+        self.isSuperuser = isSuperuser
+        self.owner = owner
+        self.replacesUsername = replacesUsername
+    }
 }
 
 extension Grant {
@@ -17,7 +23,7 @@ extension Grant {
     ///
     /// - Parameter aclName: the member with the rules.
     /// - Throws: for malformed rules, `null` included: ignoring them would lift a restriction.
-    init(_ json: JSONValue, aclName: String) throws(AccessFailure) {
+    package init(_ json: JSONValue, aclName: String) throws(AccessFailure) {
         self.init(isSuperuser: json["is_superuser"]?.isSet ?? false)
         attributes = ClientAttributes(json["client_attrs"])
         guard let acl = json[aclName] else { return }

@@ -18,7 +18,7 @@ package struct AuthorizationSettings: Sendable {
     package var sources: [SourceSettings]
     private let setsNoMatch: Bool
 
-    init(_ keys: KeySection, isConfigured: Bool) {
+    init(_ keys: KeySection, isConfigured: Bool, types: EntryTypes<SourceSettings>) {
         self.isConfigured = isConfigured
         let noMatch = Field(
             "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "The decision when no source matches.")
@@ -38,11 +38,11 @@ package struct AuthorizationSettings: Sendable {
             "excludes", .list(.nonEmptyString), default: [], doc: "Topic filters whose decisions are not cached.")
 
         let sources = Field(
-            "sources", .list(SourceSettings.fieldType), default: [],
+            "sources", .list(types.fieldType), default: [],
             doc: "Checked in this order; the first source that matches decides.")
-        self.sources = keys.declare(sources).compactMap(SourceSettings.init)
+        self.sources = keys.declare(sources).compactMap(types.settings)
         keys.check { values, context in
-            let last = values[sources].compactMap(SourceSettings.init).last
+            let last = values[sources].compactMap(types.settings).last
             guard values[noMatch] == .allow, let problem = last?.problemBeforeAllow else { return }
             context.report(
                 (values.node(noMatch) ?? values.node).problem(
@@ -69,19 +69,20 @@ package struct AuthorizationSettings: Sendable {
     }
 
     /// These settings with other values for the keys that ``json`` has.
-    func applying(_ changes: JSONValue) throws(AccessFailure) -> AuthorizationSettings {
+    func applying(_ changes: JSONValue, types: EntryTypes<SourceSettings>) throws(AccessFailure)
+        -> AuthorizationSettings
+    {
         guard changes.members != nil, changes["sources"] == nil else {
             throw AccessFailure("the settings must be an object with no_match, deny_action and cache")
         }
         var context = ReadContext(path: ["authorization"])
         let node = try YAMLNode(definition: json.overlaid(by: changes))
-        guard let values = Self.fields.read(node, &context) else { throw AccessFailure(context.problems) }
+        let fields = KeySection.fields("authorization") { AuthorizationSettings($0, isConfigured: true, types: types) }
+        guard let values = fields.read(node, &context) else { throw AccessFailure(context.problems) }
         var changed = AuthorizationSettings(
-            KeySection(values), isConfigured: isConfigured || changes["no_match"] != nil)
+            KeySection(values), isConfigured: isConfigured || changes["no_match"] != nil, types: types)
         if changes["no_match"] == nil { changed.noMatch = noMatch }
         changed.sources = sources
         return changed
     }
-
-    private static let fields = KeySection.fields("authorization") { AuthorizationSettings($0, isConfigured: true) }
 }

@@ -1,19 +1,19 @@
 import ConfigSchema
 
 /// A running source. Rules on this node decide at once; a remote source answers later.
-enum AuthorizationSource: Sendable {
+package enum AuthorizationSource: Sendable {
     case file(AccessRules)
     case builtIn(BuiltInRules)
     case remote(any RemoteAuthorizer)
 }
 
-enum RemoteOpinion: Sendable {
+package enum RemoteOpinion: Sendable {
     case allows, denies, none
     /// No answer, or one that says to try again: denies this request and is not cached.
     case fails
 }
 
-protocol RemoteAuthorizer: ChainMember {
+package protocol RemoteAuthorizer: ChainMember {
     var source: AccessSource { get }
     /// The questions that it handles at once. Others are queued, and their timeouts run meanwhile.
     var poolSize: Int { get }
@@ -25,7 +25,7 @@ protocol RemoteAuthorizer: ChainMember {
 }
 
 extension RemoteAuthorizer {
-    func rowProblem(_ client: ClientAccess, _ question: AccessQuestion) -> String? { nil }
+    package func rowProblem(_ client: ClientAccess, _ question: AccessQuestion) -> String? { nil }
 }
 
 struct FileSourceOptions: SourceType {

@@ -1,37 +1,40 @@
-package import ConfigSchema
+import ConfigSchema
 package import JSONTree
-import MySQL
-import PostgreSQL
-import Redis
 
-/// A kind of authorization source. To add one, write its file and name it in ``SourceSettings/types``.
-protocol SourceType: EntryType {
+/// A kind of authorization source. To add one, write its file and name it in the ``AccessCatalogue``.
+package protocol SourceType: EntryType {
     static var name: String { get }
     /// Whether none of its rules can deny.
     static var onlyAllows: Bool { get }
+    /// Nil if its rules are on this node.
+    var lookup: SourceLookup? { get }
     func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource
 }
 
 extension SourceType {
-    static var onlyAllows: Bool { false }
+    package static var onlyAllows: Bool { false }
+    package var lookup: SourceLookup? { nil }
+}
+
+/// The client's values that a remote source sends to its server.
+package enum SourceLookup {
+    /// - key: the configuration key that holds the query.
+    case query(key: String, Set<AccessTemplate.Placeholder>)
+    case request(Set<AccessTemplate.Placeholder>)
 }
 
 /// An enabled entry of `authorization.sources`.
 package struct SourceSettings: EntrySettings {
-    private static let types: [any SourceType.Type] = [
-        FileSourceOptions.self,
-        BuiltInSourceOptions.self,
-        HTTPAuthorizer.Options.self,
-        DatabaseAuthorizer<PostgreSQLServer>.Options.self,
-        DatabaseAuthorizer<MySQLServer>.Options.self,
-        DatabaseAuthorizer<RedisServer>.Options.self,
-    ]
-
     let options: any SourceType
     package let shown: JSONValue
 
+    package init(_ options: any SourceType, shown: JSONValue) {
+        self.options = options
+        self.shown = shown
+    }
+
     package var id: String { type(of: options).name }
-    var files: [String] { options.files }
+    package var files: [String] { options.files }
 
     /// Why it restricts nothing as the last source before a `no_match` of `allow`; nil if it can deny.
     var problemBeforeAllow: String? {
@@ -39,35 +42,25 @@ package struct SourceSettings: EntrySettings {
         return "the rules of the \(id) source only allow and no_match is allow, so they restrict nothing"
     }
 
-    init?(_ entry: VariantValues) {
-        guard let settings = Self.variants[Self.index(of: entry.values.node)].read(entry) else { return nil }
-        self = settings
-    }
-
-    private init(_ options: any SourceType, _ keys: KeySection) {
-        self.options = options
-        shown = keys.values.map { JSONValue(showing: $0.node) } ?? [:]
-    }
-
     /// Finds what would stop it at the start, without opening a connection.
     package func check(readFile: (String) -> [UInt8]?) throws { try options.check(readFile: readFile) }
+}
 
-    static func id(of node: YAMLNode) -> String { types[index(of: node)].name }
-
-    static let fieldType = Variant.type("a source", among: variants) { variants[index(of: $0)] }
-
-    package static let variants: [Variant<SourceSettings>] = types.map { type in
-        Variant(type.name) { keys in
-            keys.accept(Field("type", .choice(types.map { $0.name }), .required, doc: "The type of source."))
-            guard keys.declare("enable", .bool, default: true, doc: "Enables this source.") else { return nil }
-            keys.accept(UnsupportedField("precondition", accepts: ""))
-            return SourceSettings(type.init(keys), keys)
+extension EntryTypes<SourceSettings> {
+    init(_ types: [any SourceType.Type]) {
+        let names = types.map { $0.name }
+        let variants = types.map { type in
+            Variant<any SourceType>(type.name) { keys in
+                keys.accept(Field("type", .choice(names), .required, doc: "The type of source."))
+                guard keys.declare("enable", .bool, default: true, doc: "Enables this source.") else { return nil }
+                keys.accept(UnsupportedField("precondition", accepts: ""))
+                return type.init(keys)
+            }
         }
-    }
-
-    /// An entry of an unknown type is checked as the type with the fewest keys.
-    private static func index(of node: YAMLNode) -> Int {
-        let name = node["type"]?.text?.lowercased()
-        return types.firstIndex { $0.name == name } ?? types.firstIndex { $0 == BuiltInSourceOptions.self } ?? 0
+        // An entry of an unknown type is checked as the type with the fewest keys.
+        self.init("a source", ids: names, variants: variants) { node in
+            let name = node["type"]?.text?.lowercased() ?? ""
+            return names.firstIndex(of: name) ?? names.firstIndex(of: BuiltInSourceOptions.name) ?? 0
+        }
     }
 }

@@ -110,12 +110,12 @@ package final class AccessControl: Sendable {
             kind == .authentication ? settings.authenticators : settings.authorization.sources
         return ChainEditor(
             kind: kind, configured: configured.map { .init(id: $0.id, definition: $0.shown, isFromFile: true) },
-            table: chainTable, resources: resources)
+            table: chainTable, catalogue: settings.catalogue, resources: resources)
     }
 
     /// A change that replaces the given keys of `authorization`; the others keep their values.
     package func changingAuthorization(_ keys: JSONValue) throws(AccessFailure) -> ChainTable.Change {
-        _ = try settings.authorization.applying(keys)
+        _ = try settings.authorization.applying(keys, types: settings.catalogue.sources)
         return { $0.settings = $0.settings?.overlaid(by: keys) ?? keys }
     }
 

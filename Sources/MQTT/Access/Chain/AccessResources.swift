@@ -1,18 +1,18 @@
-import ConfigSchema
+package import ConfigSchema
 import Cryptography
 import Glibc
 
 /// What a node gives its authenticators and authorization sources.
-struct AccessResources: Sendable {
+package struct AccessResources: Sendable {
     let users: UserStore
     let rules: BuiltInRules
-    let hashing = WorkPool(threads: 2, capacity: 32_768)
-    let databases = ConnectionPools()
-    let lines: LogThrottle
+    package let hashing = WorkPool(threads: 2, capacity: 32_768)
+    package let databases = ConnectionPools()
+    package let lines: LogThrottle
     let dataDirectory: String?
 
     /// The API gives certificates as PEM text, and the client libraries read files.
-    func withFiles(_ settings: ClientTLSSettings) throws(AccessFailure) -> ClientTLSSettings {
+    package func withFiles(_ settings: ClientTLSSettings) throws(AccessFailure) -> ClientTLSSettings {
         var settings = settings
         settings.caCertificateFile = try settings.caCertificateFile.map(file)
         settings.certificateFile = try settings.certificateFile.map(file)
@@ -41,8 +41,12 @@ extension String {
 }
 
 extension ClientTLSSettings {
-    var files: [String] { [caCertificateFile, certificateFile, keyFile].compactMap { $0 }.filter { !$0.isPEM } }
+    package var files: [String] {
+        [caCertificateFile, certificateFile, keyFile].compactMap { $0 }.filter { !$0.isPEM }
+    }
 
     /// Nil if the URL does not use TLS.
-    func certificateFile(forURL url: String) -> String? { url.lowercased().hasPrefix("https:") ? certificateFile : nil }
+    package func certificateFile(forURL url: String) -> String? {
+        url.lowercased().hasPrefix("https:") ? certificateFile : nil
+    }
 }

@@ -13,6 +13,9 @@ package struct AccessSettings: Sendable {
     /// Paths of files in the format of the data directory.
     let seed: (users: String?, rules: String?)
 
+    /// The types of the entries, also of those that the API adds.
+    package let catalogue: AccessCatalogue
+
     /// Whether `authentication` has entries, enabled or not.
     private let listsAuthenticators: Bool
 
@@ -34,18 +37,19 @@ package struct AccessSettings: Sendable {
     }
 
     /// The defaults.
-    package init() { self.init(root: KeySection()) }
+    package init() { self.init(root: KeySection(), catalogue: .builtIn) }
 
-    package init(root: KeySection) {
+    package init(root: KeySection, catalogue: AccessCatalogue) {
+        self.catalogue = catalogue
         allowsAnonymous = root.declare(
             "allow_anonymous", .bool, default: false, emqx: .absent,
             doc: "Whether listeners that other machines can reach may accept unauthenticated clients.")
-        authenticators = AuthenticatorSettings.list(
+        authenticators = catalogue.authenticators.list(
             root, doc: "Authenticators, tried in this order. [EMQX authentication]")
         listsAuthenticators = root.values?.node["authentication"]?.items?.isEmpty == false
         authorization = AuthorizationSettings(
             root.group("authorization", doc: "Publish and subscribe permissions. [EMQX authorization]"),
-            isConfigured: root.isSet("authorization"))
+            isConfigured: root.isSet("authorization"), types: catalogue.sources)
         flapping = FlappingSettings(root.group("flapping_detect", doc: "Bans clients that disconnect too often."))
         let files = root.group(
             "seed", doc: "Initial data for a new data directory. Later changes to these files have no effect.")

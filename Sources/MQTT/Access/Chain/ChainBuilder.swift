@@ -54,6 +54,8 @@ struct ChainBuilder: Sendable {
     private var apiAuthenticators: [String: RunningAuthenticator] = [:]
     private var apiSources: [String: SourceLink] = [:]
 
+    private var catalogue: AccessCatalogue { settings.catalogue }
+
     /// - Throws: if an entry of the configuration cannot start.
     init(_ settings: AccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         func start(_ settings: AuthenticatorSettings) throws(AccessFailure) -> AuthenticatorLink {
@@ -85,7 +87,7 @@ struct ChainBuilder: Sendable {
         for entry in definitions.entries[.authorization] ?? [] {
             guard let link = apiSources[entry.definition.text] else { continue }
             changed.apiSources[entry.definition.text] = try reloaded(
-                link, SourceSettings.read(entry.definition).settings)
+                link, catalogue.sources.read(entry.definition).settings)
         }
         self = changed
     }
@@ -104,13 +106,15 @@ struct ChainBuilder: Sendable {
             let key = entry.definition.text
             runningSources[key] = apiSources[key].flatMap { $0.member is BrokenEntry ? nil : $0 } ?? source(entry)
             // An entry that cannot be read has a link that reports it.
-            return runningSources[key].map { (try? SourceSettings.read(entry.definition).settings, $0) }
+            return runningSources[key].map { (try? catalogue.sources.read(entry.definition).settings, $0) }
         }
         apiAuthenticators = runningAuthenticators
         apiSources = runningSources
         var authorization = settings.authorization
         do throws(AccessFailure) {
-            if let changes = definitions.settings { authorization = try authorization.applying(changes) }
+            if let changes = definitions.settings {
+                authorization = try authorization.applying(changes, types: catalogue.sources)
+            }
         } catch {
             authorization.isConfigured = true
             authorization.noMatch = .deny
@@ -139,14 +143,14 @@ struct ChainBuilder: Sendable {
     /// Nil for a disabled entry.
     private func authenticator(_ entry: ChainDefinitions.Entry) -> RunningAuthenticator? {
         do throws(AccessFailure) {
-            guard let settings = try AuthenticatorSettings.read(entry.definition).settings else { return nil }
+            guard let settings = try catalogue.authenticators.read(entry.definition).settings else { return nil }
             return (settings, AuthenticatorLink(id: entry.id, try settings.options.make(resources)))
         } catch { return (nil, AuthenticatorLink(id: entry.id, BrokenEntry(problem: "\(error)"))) }
     }
 
     private func source(_ entry: ChainDefinitions.Entry) -> SourceLink? {
         do throws(AccessFailure) {
-            guard let settings = try SourceSettings.read(entry.definition).settings else { return nil }
+            guard let settings = try catalogue.sources.read(entry.definition).settings else { return nil }
             return SourceLink(id: entry.id, try settings.options.make(resources))
         } catch { return SourceLink(id: entry.id, .remote(BrokenEntry(problem: "\(error)"))) }
     }

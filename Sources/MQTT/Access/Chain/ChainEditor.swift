@@ -23,6 +23,7 @@ package struct ChainEditor: Sendable {
     let kind: ChainKind
     let configured: [Entry]
     let table: ChainTable
+    let catalogue: AccessCatalogue
     let resources: AccessResources
 
     private var noun: String { kind == .authentication ? "authenticator" : "source" }
@@ -119,8 +120,8 @@ package struct ChainEditor: Sendable {
     /// The errors in a draft's keys. It is not started, so a change may find more.
     package func problems(in draft: JSONValue) throws(AccessFailure) -> [ConfigProblem] {
         let definition = Self.normalized(draft)
-        guard kind == .authentication else { return try SourceSettings.problems(in: definition) }
-        return try AuthenticatorSettings.problems(in: definition)
+        guard kind == .authentication else { return try catalogue.sources.problems(in: definition) }
+        return try catalogue.authenticators.problems(in: definition)
     }
 
     /// A chain that consists of an entry that is not stored. It stops when it is released.
@@ -151,14 +152,15 @@ package struct ChainEditor: Sendable {
         guard let id else { return try Self.normalized(definition).restoringSecrets(of: nil, shown: nil) }
         let definitions = table.definitions
         let stored = definitions.entries[kind, default: []][try index(of: id, in: definitions)].definition
-        let shown = Self.shown(stored)
-        let isMoved = EntryKeys.destinations.contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
+        let shown = self.shown(stored)
+        let destinations = catalogue.authenticators.destinations.union(catalogue.sources.destinations)
+        let isMoved = destinations.contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
         return try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
     }
 
     private func entries(of definitions: ChainDefinitions) -> [Entry] {
         definitions.merged(kind, with: configured) {
-            Entry(id: $0.id, definition: Self.shown($0.definition), isFromFile: false)
+            Entry(id: $0.id, definition: shown($0.definition), isFromFile: false)
         }
     }
 
@@ -178,7 +180,7 @@ package struct ChainEditor: Sendable {
     private func startSource(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> (
         id: String, link: SourceLink?
     ) {
-        let (id, settings) = try SourceSettings.read(definition)
+        let (id, settings) = try catalogue.sources.read(definition)
         guard let settings else { return (id, nil) }
         if !mayReadFiles { try Self.requireNoFiles(settings) }
         return (id, SourceLink(id: id, try settings.options.make(resources)))
@@ -187,7 +189,7 @@ package struct ChainEditor: Sendable {
     private func startAuthenticator(_ definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure) -> (
         id: String, link: AuthenticatorLink?
     ) {
-        let (id, settings) = try AuthenticatorSettings.read(definition)
+        let (id, settings) = try catalogue.authenticators.read(definition)
         guard let settings else { return (id, nil) }
         guard settings.builtInUsers?.bootstrap == nil else {
             throw AccessFailure(
@@ -213,9 +215,10 @@ package struct ChainEditor: Sendable {
         return .object(members)
     }
 
-    private static func shown(_ definition: JSONValue) -> JSONValue {
+    private func shown(_ definition: JSONValue) -> JSONValue {
+        let secrets = catalogue.authenticators.secrets.union(catalogue.sources.secrets)
         // It was parsed before it was stored.
-        (try? YAMLNode(definition: definition)).map(JSONValue.init(showing:)) ?? [:]
+        return (try? YAMLNode(definition: definition)).map { JSONValue(showing: $0, secrets: secrets) } ?? [:]
     }
 
     private func notFound(_ id: String) -> AccessFailure { AccessFailure("there is no \(noun) \(id)", .notFound) }

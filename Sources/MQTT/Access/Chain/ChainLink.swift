@@ -1,5 +1,5 @@
 /// What an authenticator and a remote authorization source have in common.
-protocol ChainMember: Sendable {
+package protocol ChainMember: Sendable {
     /// Why its service or file could not be used the last time; nil if it could.
     var problem: String? { get }
     /// A stored row that could not be read lately. It concerns only that row's clients.
@@ -11,10 +11,10 @@ protocol ChainMember: Sendable {
 }
 
 extension ChainMember {
-    var problem: String? { nil }
-    var rowProblem: String? { nil }
-    var clientCertificateFile: String? { nil }
-    func stop() {}
+    package var problem: String? { nil }
+    package var rowProblem: String? { nil }
+    package var clientCertificateFile: String? { nil }
+    package func stop() {}
 }
 
 /// One running entry of a chain, with its counts.

@@ -1,8 +1,8 @@
-import ConfigSchema
-import JSONTree
+package import ConfigSchema
+package import JSONTree
 
 /// What the types of authenticators and of authorization sources have in common: an instance is an entry's options.
-protocol EntryType: Sendable {
+package protocol EntryType: Sendable {
     /// Declares the type's own keys.
     init(_ keys: KeySection)
     /// The paths of the node's files that it reads.
@@ -12,39 +12,19 @@ protocol EntryType: Sendable {
 }
 
 extension EntryType {
-    var files: [String] { [] }
-    func check(readFile: (String) -> [UInt8]?) throws {}
+    package var files: [String] { [] }
+    package func check(readFile: (String) -> [UInt8]?) throws {}
 }
 
 /// An enabled entry of `authentication` or `authorization.sources`.
-protocol EntrySettings: Sendable {
-    static var fieldType: FieldType<VariantValues> { get }
-    /// The id of an entry that may be disabled.
-    static func id(of node: YAMLNode) -> String
-    /// Nil for a disabled entry.
-    init?(_ entry: VariantValues)
+package protocol EntrySettings: Sendable {
+    associatedtype Options
+
+    init(_ options: Options, shown: JSONValue)
     var id: String { get }
     /// As it is written, without secrets.
     var shown: JSONValue { get }
     var files: [String] { get }
-}
-
-extension EntrySettings {
-    /// Reads an entry of the API. It holds its secrets itself, and nothing in it is interpolated.
-    /// - Returns: nil settings for a disabled entry.
-    static func read(_ definition: JSONValue) throws(AccessFailure) -> (id: String, settings: Self?) {
-        let node = try YAMLNode(definition: definition)
-        var context = ReadContext()
-        guard let entry = fieldType.read(node, &context) else { throw AccessFailure(context.problems) }
-        return (id(of: node), Self(entry))
-    }
-
-    /// What ``read(_:)`` finds, each with its place.
-    static func problems(in definition: JSONValue) throws(AccessFailure) -> [ConfigProblem] {
-        var context = ReadContext(path: ["definition"])
-        _ = fieldType.read(try YAMLNode(definition: definition), &context)
-        return context.problems.filter { $0.severity == .error }
-    }
 }
 
 extension YAMLNode {
@@ -64,25 +44,14 @@ extension AccessFailure {
     }
 }
 
-/// The names of keys, from the fields of all types of entries.
-enum EntryKeys {
-    static let secrets = names { $0.isSecret }
-    /// They decide who receives the secrets.
-    static let destinations = names { $0.traits.contains(.destination) }
-
-    private static func names(where isIncluded: (any ConfigField) -> Bool) -> Set<String> {
-        let variants = AuthenticatorSettings.variants.map(\.fields) + SourceSettings.variants.map(\.fields)
-        return Set(variants.flatMap(\.fields).filter(isIncluded).flatMap { [$0.name] + $0.aliases })
-    }
-}
-
 extension JSONValue {
     /// An entry as the API shows it.
-    init(showing node: YAMLNode) {
+    /// - Parameter secrets: the names of the keys that hold secrets.
+    init(showing node: YAMLNode, secrets: Set<String>) {
         self = JSONValue(node.withoutSecrets.json.bytes) ?? [:]
         let hidden = JSONValue.string(YAMLNode.hiddenText)
         // These take no placeholders, so a `${` in them is part of the secret.
-        for name in EntryKeys.secrets where self[name] != nil { self[name] = hidden }
+        for name in secrets where self[name] != nil { self[name] = hidden }
         if self["ssl"]?["keyfile"]?.string?.isPEM == true { self["ssl"]?["keyfile"] = hidden }
     }
 

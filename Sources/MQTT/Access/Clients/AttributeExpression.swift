@@ -1,16 +1,14 @@
 import Buffers
 import EMQXSyntax
 import JSONTree
-import RuleEngine
 
-/// An expression such as `nth(1, tokens(clientid, '-'))`. The rule engine runs the functions that it has too.
-/// [EMQX variform]
+/// An expression such as `nth(1, tokens(clientid, '-'))`. [EMQX variform]
 indirect enum AttributeExpression: Sendable {
     case literal(JSONValue)
     case variable(String)
     case array([AttributeExpression])
-    /// - statement: nil for a function of ``ownFunctions``.
-    case call(String, [AttributeExpression], statement: RuleStatement?)
+    /// - body: nil for a function of ``ownFunctions``.
+    case call(String, [AttributeExpression], body: AttributeFunctions.Body?)
 
     private static let maxLength = 4096
     private static let maxDepth = 32
@@ -21,25 +19,20 @@ indirect enum AttributeExpression: Sendable {
         "iif": 3...3, "coalesce": 1...64, "is_empty_val": 1...1, "not": 1...1, "str_eq": 2...2, "str_neq": 2...2,
         "any_to_str": 1...1,
     ]
-    private static let ruleFunctions = [
-        "ascii", "base64_decode", "base64_encode", "bin2hexstr", "concat", "find", "hash", "hexstr2bin",
-        "join_to_string",
-        "lower", "ltrim", "nth", "pad", "regex_extract", "regex_match", "regex_replace", "replace", "reverse",
-        "rm_prefix",
-        "rtrim", "split", "strlen", "substr", "tokens", "trim", "unescape", "upper",
-    ]
 
-    init(_ text: String) throws(AccessRuleError) {
+    init(_ text: String, _ functions: AttributeFunctions) throws(AccessRuleError) {
         guard text.utf8.count <= Self.maxLength else {
             throw AccessRuleError("it is longer than \(Self.maxLength) bytes")
         }
         var rest = text.unicodeScalars[...]
-        try self.init(&rest, depth: 0)
+        try self.init(&rest, functions, depth: 0)
         guard rest.isEmpty else { throw AccessRuleError("expected the end before \"\(Substring(rest))\"") }
     }
 
     /// Also takes the spaces around the expression.
-    private init(_ rest: inout Substring.UnicodeScalarView, depth: Int) throws(AccessRuleError) {
+    private init(_ rest: inout Substring.UnicodeScalarView, _ functions: AttributeFunctions, depth: Int)
+        throws(AccessRuleError)
+    {
         guard depth < Self.maxDepth else { throw AccessRuleError("it is nested deeper than \(Self.maxDepth) levels") }
         rest = rest.drop { $0.properties.isWhitespace }
         defer { rest = rest.drop { $0.properties.isWhitespace } }
@@ -52,13 +45,13 @@ indirect enum AttributeExpression: Sendable {
             return
         }
         if rest.first == "[" {
-            self = .array(try Self.list(&rest, until: "]", depth: depth))
+            self = .array(try Self.list(&rest, until: "]", functions, depth: depth))
             return
         }
         let word = String(rest.prefix { $0.isASCIIAlphanumeric || "_.-".unicodeScalars.contains($0) })
         rest = rest.dropFirst(word.unicodeScalars.count).drop { $0.properties.isWhitespace }
         if rest.first == "(" {
-            self = try .call(word, Self.list(&rest, until: ")", depth: depth))
+            self = try .call(word, Self.list(&rest, until: ")", functions, depth: depth), functions)
         } else if let value = JSONValue(word.bytes), value != .null {
             self = .literal(value)
         } else if Self.variables.contains(word) || Self.namespaces.contains(where: word.hasPrefix) {
@@ -69,34 +62,35 @@ indirect enum AttributeExpression: Sendable {
         }
     }
 
-    private static func list(_ rest: inout Substring.UnicodeScalarView, until end: Unicode.Scalar, depth: Int)
+    private static func list(
+        _ rest: inout Substring.UnicodeScalarView, until end: Unicode.Scalar, _ functions: AttributeFunctions,
+        depth: Int
+    )
         throws(AccessRuleError) -> [AttributeExpression]
     {
         var items: [AttributeExpression] = []
         repeat {
             rest.removeFirst()
-            items.append(try AttributeExpression(&rest, depth: depth + 1))
+            items.append(try AttributeExpression(&rest, functions, depth: depth + 1))
         } while rest.first == ","
         guard rest.popFirst() == end else { throw AccessRuleError("expected ',' or '\(end)'") }
         return items
     }
 
-    private static func call(_ name: String, _ arguments: [AttributeExpression]) throws(AccessRuleError) -> Self {
+    private static func call(_ name: String, _ arguments: [AttributeExpression], _ functions: AttributeFunctions)
+        throws(AccessRuleError) -> Self
+    {
         let wrongCount = AccessRuleError("\(name) does not take \(arguments.count.counting("argument"))")
         if let counts = ownFunctions[name] {
             guard counts.contains(arguments.count) else { throw wrongCount }
-            return .call(name, arguments, statement: nil)
+            return .call(name, arguments, body: nil)
         }
-        guard ruleFunctions.contains(name) else {
-            let known = (ruleFunctions + ownFunctions.keys).sorted().joined(separator: ", ")
+        guard functions.names.contains(name) else {
+            let known = (functions.names + ownFunctions.keys).sorted().joined(separator: ", ")
             throw AccessRuleError("\"\(name)\" is not a function; available: \(known)")
         }
-        let parameters = arguments.indices.map { "payload.a\($0)" }.joined(separator: ", ")
-        do {
-            return .call(name, arguments, statement: try RuleStatement("SELECT \(name)(\(parameters)) AS v FROM \"#\""))
-        } catch {
-            throw wrongCount
-        }
+        guard let body = functions.compile(name, arguments.count) else { throw wrongCount }
+        return .call(name, arguments, body: body)
     }
 
     /// - Returns: nil if a variable has no value, or a function does not take its arguments.
@@ -106,12 +100,7 @@ indirect enum AttributeExpression: Sendable {
         case .variable(let name): return variable(name).map(JSONValue.string)
         case .array(let items): return Self.values(items, variable).map(JSONValue.array)
         case .call(let name, let arguments, nil): return Self.evaluate(name, arguments, variable)
-        case .call(_, let arguments, let statement?):
-            guard let values = Self.values(arguments, variable) else { return nil }
-            let payload = JSONValue.object(Dictionary(uniqueKeysWithValues: values.enumerated().map { ("a\($0)", $1) }))
-            // A failure, such as the third part of a name with two, leaves the attribute unset.
-            let row = try? statement.rows(topic: "", payload: payload.text).first
-            return row.flatMap { JSONValue($0.bytes)?["v"] }
+        case .call(_, let arguments, let body?): return Self.values(arguments, variable).flatMap(body)
         }
     }
 

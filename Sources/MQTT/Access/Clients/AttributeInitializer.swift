@@ -6,9 +6,9 @@ package struct AttributeInitializer: Sendable {
     let name: String
     let expression: AttributeExpression
 
-    package init(_ keys: KeySection) {
+    package init(_ keys: KeySection, catalogue: AccessCatalogue) {
         let type = FieldType<AttributeExpression>.compiled("an expression") { text throws(AccessRuleError) in
-            try AttributeExpression(text)
+            try AttributeExpression(text, catalogue.functions)
         }
         expression = keys.declare(
             Field(
@@ -26,7 +26,8 @@ package struct AttributeInitializer: Sendable {
             if variable.hasPrefix("user_property.") {
                 return userProperty(String(variable.trimmingPrefix("user_property.")))
             }
-            let placeholder = ["cn": .commonName, "dn": .subject][variable] ?? Template.Placeholder(name: variable)
+            let placeholder =
+                ["cn": .commonName, "dn": .subject][variable] ?? AccessTemplate.Placeholder(name: variable)
             return placeholder.flatMap(request.value).flatMap { String(validating: $0, as: UTF8.self) }
         }
         guard let value, value != "", value.items == nil else { return }

@@ -79,7 +79,7 @@ package final class ClientAccess: Sendable {
         return found
     }
 
-    func value(of placeholder: Template.Placeholder) -> String? {
+    package func value(of placeholder: AccessTemplate.Placeholder) -> String? {
         switch placeholder {
         case .clientID: clientID
         case .username: username

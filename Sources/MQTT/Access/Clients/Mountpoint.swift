@@ -4,12 +4,12 @@ package import ConfigSchema
 package struct Mountpoint: Sendable {
     private static let maxBytes = 1024
 
-    private let template: Template
+    private let template: AccessTemplate
     /// Whether an authenticator may leave a client without a prefix, by an empty attribute.
     package var allowsEmpty = false
 
     package static let fieldType = FieldType<Mountpoint>.compiled("a topic prefix") { text throws(AccessRuleError) in
-        let template = try Template(text, allowed: [.clientID, .username, .anyAttribute])
+        let template = try AccessTemplate(text, allowed: [.clientID, .username, .anyAttribute])
         guard isValid(template.render { _ in "x".bytes }) else {
             throw AccessRuleError(
                 "a mountpoint must not contain + or #, begin with $, or exceed \(maxBytes) bytes")
@@ -17,7 +17,7 @@ package struct Mountpoint: Sendable {
         return Mountpoint(template: template)
     }
 
-    var placeholders: [Template.Placeholder] { template.placeholders }
+    var placeholders: [AccessTemplate.Placeholder] { template.placeholders }
 
     package var isEmpty: Bool { template.constant == [] }
 
@@ -25,7 +25,7 @@ package struct Mountpoint: Sendable {
     /// - Returns: nil if the client's values would lead out of its prefix: a wildcard, nothing at all, or a slash that may
     ///   stem from its names, also through an attribute.
     package func prefix(for client: ClientAccess) -> String? {
-        func hasSlash(_ name: Template.Placeholder) -> Bool {
+        func hasSlash(_ name: AccessTemplate.Placeholder) -> Bool {
             client.value(of: name)?.utf8.contains(UInt8(ascii: "/")) == true
         }
         let isNested = template.placeholders.contains(where: hasSlash) && (hasSlash(.clientID) || hasSlash(.username))

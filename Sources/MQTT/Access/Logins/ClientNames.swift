@@ -6,9 +6,9 @@ package struct ClientNames: Sendable {
     package var attributeInitializers: [AttributeInitializer] = []
 
     /// A name, and the attributes that are computed from it.
-    func derived(from name: Template.Placeholder) -> Set<Template.Placeholder> {
+    func derived(from name: AccessTemplate.Placeholder) -> Set<AccessTemplate.Placeholder> {
         attributeInitializers.reduce(into: [name]) { derived, initializer in
-            let inputs = initializer.expression.variables.compactMap(Template.Placeholder.init(name:))
+            let inputs = initializer.expression.variables.compactMap(AccessTemplate.Placeholder.init(name:))
             if !derived.isDisjoint(with: inputs) { derived.insert(.attribute(initializer.name)) }
         }
     }

@@ -19,23 +19,22 @@ package struct IdentityCheck: Sendable {
 
     /// - Parameter rules: those of a file source.
     func warnings(_ source: SourceSettings, rules: AccessRules?) -> [IdentityWarning] {
-        switch source.options {
-        case let file as FileSourceOptions:
+        if let file = source.options as? FileSourceOptions {
             return warnings(rules?.rules ?? [], source: source.id, of: file.files.first ?? "the file source")
-        case let database as any DatabaseEntryType:
-            let compared = database.query.placeholders
+        }
+        switch source.options.lookup {
+        case .query(let key, let compared):
             return unbound.filter { !$0.placeholders.isDisjoint(with: compared) }.map {
-                IdentityWarning($0, source: source.id, place: "the \(database.query.key) of the \(source.id) source")
+                IdentityWarning($0, source: source.id, place: "the \(key) of the \(source.id) source")
             }
-        case let service as HTTPAuthorizer.Options:
+        case .request(let sent):
             // A service that gets no verified name can only decide by another.
-            let sent = service.http.placeholders
             let names = Set([.clientID, .username, .commonName, .subject]).subtracting(unbound.map(\.name.placeholder))
             guard sent.isDisjoint(with: names) else { return [] }
             return unbound.filter { !$0.placeholders.isDisjoint(with: sent) }.map {
-                IdentityWarning($0, source: source.id, place: "the request of the http source")
+                IdentityWarning($0, source: source.id, place: "the request of the \(source.id) source")
             }
-        default: return []
+        case nil: return []
         }
     }
 
@@ -79,16 +78,16 @@ package struct IdentityCheck: Sendable {
 
 extension AccessRule {
     /// The client's values that it compares.
-    fileprivate var placeholders: [Template.Placeholder] {
+    fileprivate var placeholders: [AccessTemplate.Placeholder] {
         who.placeholders
-            + topics.flatMap(\.levels).flatMap { level -> [Template.Placeholder] in
+            + topics.flatMap(\.levels).flatMap { level -> [AccessTemplate.Placeholder] in
                 if case .template(let template) = level { template.placeholders } else { [] }
             }
     }
 }
 
 extension AccessRule.Who {
-    fileprivate var placeholders: [Template.Placeholder] {
+    fileprivate var placeholders: [AccessTemplate.Placeholder] {
         switch self {
         case .all: []
         case .username, .usernameMatches: [.username]

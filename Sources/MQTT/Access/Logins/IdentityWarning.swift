@@ -5,7 +5,7 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
         case username
 
         var other: Name { self == .clientID ? .username : .clientID }
-        var placeholder: Template.Placeholder { self == .clientID ? .clientID : .username }
+        var placeholder: AccessTemplate.Placeholder { self == .clientID ? .clientID : .username }
     }
 
     /// The type of the authorization source, or `mountpoint`.

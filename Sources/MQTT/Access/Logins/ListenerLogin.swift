@@ -56,6 +56,6 @@ package struct ListenerLogin: Sendable {
 
     /// Whether a client's user name may be a secret.
     package var takesTokenAsUsername: Bool {
-        authenticators.contains { ($0.options as? TokenAuthenticator.Options)?.token.place == .username }
+        authenticators.contains { $0.options.takesTokenAsUsername }
     }
 }

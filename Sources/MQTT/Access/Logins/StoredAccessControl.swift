@@ -31,7 +31,7 @@ package struct StoredAccessControl {
         guard let definitions else { return settings.logins(chain: configured + [nil], stored: ChainDefinitions()) }
         let chain = definitions.merged(.authentication, with: configured) { entry -> AuthenticatorSettings?? in
             do throws(AccessFailure) {
-                return try AuthenticatorSettings.read(entry.definition).settings.map { .some($0) }
+                return try settings.catalogue.authenticators.read(entry.definition).settings.map { .some($0) }
             } catch { return .some(nil) }
         }
         return settings.logins(chain: chain, stored: definitions)
@@ -40,7 +40,7 @@ package struct StoredAccessControl {
     /// A source that cannot be read grants nothing, so it has no warning; starting the node reports it.
     package var identityWarnings: [IdentityWarning] {
         let sources = (definitions ?? ChainDefinitions()).merged(.authorization, with: settings.authorization.sources) {
-            try? SourceSettings.read($0.definition).settings
+            try? settings.catalogue.sources.read($0.definition).settings
         }
         let check = IdentityCheck(settings.names, logins: logins)
         return check.mountpointWarnings

@@ -9,7 +9,7 @@ struct UnboundName: Sendable {
     /// Each binds the name.
     let settings: [String]
     /// The name, and the attributes that are computed from it.
-    let placeholders: Set<Template.Placeholder>
+    let placeholders: Set<AccessTemplate.Placeholder>
 
     /// Nil if every listener binds it. A listener that accepts every client is shown as open, so it does not count for the
     /// user name.

@@ -1,9 +1,15 @@
 /// Which of a client's names an authenticator verifies. The client chooses the others freely.
-struct VerifiedNames {
-    var clientID = false
-    var username = false
+package struct VerifiedNames {
+    let clientID: Bool
+    let username: Bool
     /// The setting that makes it verify the other name, which replaces `NAME` in it; nil if it has none.
-    var setting: String?
+    let setting: String?
+
+    package init(clientID: Bool = false, username: Bool, setting: String? = nil) {
+        self.clientID = clientID
+        self.username = username
+        self.setting = setting
+    }
 
     func contains(_ name: IdentityWarning.Name) -> Bool { name == .clientID ? clientID : username }
 }
@@ -31,44 +37,9 @@ extension CertificateAuthenticator.Options {
     var verifiedNames: VerifiedNames { VerifiedNames(username: true) }
 }
 
-extension TokenAuthenticator.Options {
-    var verifiedNames: VerifiedNames {
-        let claimed = Template.placeholders(in: token.claims.map(\.value))
-        return VerifiedNames(
-            clientID: claimed.contains(.clientID),
-            username: token.place == .username || claimed.contains(.username),
-            setting: #"verify_claims: {sub: "${NAME}"}"#)
-    }
-}
-
-extension DatabaseAuthenticator.Options {
-    var verifiedNames: VerifiedNames {
-        let compared = query.placeholders
-        return VerifiedNames(
-            clientID: compared.contains(.clientID), username: compared.contains(.username),
-            setting: "${NAME} in the authenticator's \(query.key)")
-    }
-}
-
-extension HTTPAuthenticator.Options {
-    /// A service that gets both names is taken to verify only the user name.
-    var verifiedNames: VerifiedNames {
-        let sent = http.placeholders
-        return VerifiedNames(
-            clientID: sent.contains(.clientID) && !sent.contains(.username), username: sent.contains(.username),
-            setting: sent.contains(.username) ? nil : "${NAME} in the authenticator's request")
-    }
-}
-
-extension HTTPAccessSettings {
-    var placeholders: Set<Template.Placeholder> {
-        Template.placeholders(in: [url] + (headers + body).flatMap { [$0.name, $0.value] })
-    }
-}
-
-extension Template {
+extension AccessTemplate {
     /// An invalid text has none; the entry that has it does not start.
-    static func placeholders(in texts: [String]) -> Set<Placeholder> {
-        Set(texts.flatMap { (try? Template($0, allowed: credentials.union(request)))?.placeholders ?? [] })
+    package static func placeholders(in texts: [String]) -> Set<Placeholder> {
+        Set(texts.flatMap { (try? AccessTemplate($0, allowed: credentials.union(request)))?.placeholders ?? [] })
     }
 }

@@ -1,7 +1,7 @@
 /// Reads hexadecimal, and reads and writes Base64. RFC 4648.
-enum Encoding {
+package enum Encoding {
     /// Nil for anything but pairs of hexadecimal digits.
-    static func unhex(_ text: String) -> [UInt8]? {
+    package static func unhex(_ text: String) -> [UInt8]? {
         let digits = text.utf8.map { Character(UnicodeScalar($0)).hexDigitValue }
         guard digits.count % 2 == 0 else { return nil }
         var bytes: [UInt8] = []
@@ -38,7 +38,7 @@ enum Encoding {
     }()
 
     /// With or without padding; nil for any other letter, and for bits behind the last byte that are not zero.
-    static func unbase64(_ text: some StringProtocol) -> [UInt8]? { decode(Array(text.utf8), urlSafe: false) }
+    package static func unbase64(_ text: some StringProtocol) -> [UInt8]? { decode(Array(text.utf8), urlSafe: false) }
 
     /// The alphabet with `-` and `_`, without padding. [RFC 7515 §2]
     static func unbase64URL(_ text: some StringProtocol) -> [UInt8]? { decode(Array(text.utf8), urlSafe: true) }

@@ -1,4 +1,4 @@
-import ConfigSchema
+package import ConfigSchema
 
 /// How passwords are hashed. [EMQX password_hash_algorithm]
 package struct PasswordHashSettings: Sendable {
@@ -18,7 +18,7 @@ package struct PasswordHashSettings: Sendable {
     package var scryptBlockSize: Int
     package var scryptParallelism: Int
 
-    init(in authenticator: KeySection, default defaultName: Name = .pbkdf2) {
+    package init(in authenticator: KeySection, default defaultName: Name = .pbkdf2) {
         let keys = authenticator.group("password_hash_algorithm", doc: "How passwords are hashed.")
         let name = Field("name", FieldType<Name>.choice, default: defaultName, doc: "The algorithm.")
         self.name = keys.declare(name)

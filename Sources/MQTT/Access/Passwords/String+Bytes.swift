@@ -1,3 +1,3 @@
 extension String {
-    var bytes: [UInt8] { Array(utf8) }
+    package var bytes: [UInt8] { Array(utf8) }
 }

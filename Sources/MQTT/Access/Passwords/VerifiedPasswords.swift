@@ -4,7 +4,7 @@ import Synchronization
 /// Passwords that were right a while ago, so that ten thousand clients that come back at once do not cost a second of
 /// hashing each ten. Kept as an HMAC under a key of this process, over the stored hash as well: a changed password is
 /// another entry.
-final class VerifiedPasswords: Sendable {
+package final class VerifiedPasswords: Sendable {
     private struct State: Sendable {
         var known: Set<[UInt8]> = []
         var order: [[UInt8]] = []
@@ -15,10 +15,10 @@ final class VerifiedPasswords: Sendable {
     private let capacity: Int
     private let state = Mutex(State())
 
-    init(capacity: Int) { self.capacity = capacity }
+    package init(capacity: Int) { self.capacity = capacity }
 
     /// Whether it is the password; at once when it was looked at lately.
-    func matches(_ hash: PasswordHash, _ password: [UInt8]) -> Bool {
+    package func matches(_ hash: PasswordHash, _ password: [UInt8]) -> Bool {
         guard hash.isSlow else { return hash.matches(password) }
         let entry = HashFunction.sha256.hmac(hash.text.bytes + [0] + password, key: key)
         if state.withLock({ $0.known.contains(entry) }) { return true }
@@ -38,7 +38,7 @@ final class VerifiedPasswords: Sendable {
 }
 
 extension PasswordHash {
-    var isSlow: Bool {
+    package var isSlow: Bool {
         switch self {
         case .plain, .digest: false
         case .pbkdf2, .bcrypt, .scrypt, .scram: true

@@ -5,8 +5,8 @@ import Synchronization
 ///
 /// Addresses take turns, so that who guesses passwords by the thousand waits behind himself and nobody else does. Bounded;
 /// who comes when it is full is told so.
-final class WorkPool: Sendable {
-    typealias Work = @Sendable () -> Void
+package final class WorkPool: Sendable {
+    package typealias Work = @Sendable () -> Void
 
     private struct State: Sendable {
         var waiting = Turns<Work>()
@@ -26,7 +26,7 @@ final class WorkPool: Sendable {
 
     /// - Parameter address: whom it is done for; one address gets three quarters of the places at most.
     /// - Returns: false when too much waits; `work` is not run then.
-    func submit(for address: String, _ work: @escaping Work) -> Bool {
+    package func submit(for address: String, _ work: @escaping Work) -> Bool {
         let isTaken = state.withLock { state in
             guard state.count < capacity, state.waiting.count(of: address) < capacity * 3 / 4 else { return false }
             state.waiting.append(work, for: address)

@@ -35,7 +35,7 @@ package struct AccessRule: Sendable {
         }
     }
 
-    let permission: Permission
+    package let permission: Permission
     let who: Who
     /// Nil: both.
     let action: AccessAction?
@@ -49,7 +49,7 @@ package struct AccessRule: Sendable {
     static let denyingAll = AccessRule(
         permission: .deny, who: .all, action: nil, qos: 7, retain: nil, topics: [])
 
-    func applies(_ client: ClientAccess, _ request: AccessRequest) -> Bool {
+    package func applies(_ client: ClientAccess, _ request: AccessRequest) -> Bool {
         guard action == nil || action == request.action, qos >> request.qos & 1 == 1,
             retain == nil || request.action == .subscribe || retain == request.isRetained,
             who.matches(client, unclear: permission == .deny)

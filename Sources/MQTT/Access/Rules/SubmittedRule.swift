@@ -10,7 +10,7 @@ package struct SubmittedRule: Sendable {
     private static let allTopics = "all_topics"
 
     /// The rule in the syntax of access lists.
-    let stored: JSONValue
+    package let stored: JSONValue
 
     package init(_ json: JSONValue) throws(AccessRuleError) {
         guard var members = json.members else { throw AccessRuleError("a rule must be an object") }

@@ -9,14 +9,14 @@ import Topics
 package struct TopicPattern: Sendable, Equatable {
     enum Level: Sendable, Equatable {
         case literal([UInt8])
-        case template(Template)
+        case template(AccessTemplate)
         case single
         case multi
     }
 
     let levels: [Level]
     /// All levels as one text.
-    private let whole: Template
+    private let whole: AccessTemplate
     /// `eq a/#`: this very text and nothing that it would match. [EMQX acl: eq]
     let exact: [UInt8]?
     /// Whether a first level `+` or `#` also matches one that begins with `$`, as in EMQX's access rules.
@@ -28,7 +28,7 @@ package struct TopicPattern: Sendable, Equatable {
         if text.hasPrefix("eq ") {
             exact = String(text.dropFirst(3)).bytes
             levels = []
-            whole = try Template("")
+            whole = try AccessTemplate("")
             return
         }
         exact = nil
@@ -44,12 +44,12 @@ package struct TopicPattern: Sendable, Equatable {
             case "+": levels.append(.single)
             case "#": levels.append(.multi)
             default:
-                let template = try Template(part)
+                let template = try AccessTemplate(part)
                 levels.append(template.constant.map { .literal($0) } ?? .template(template))
             }
         }
         self.levels = levels
-        whole = try Template(text)
+        whole = try AccessTemplate(text)
     }
 
     /// Whether every topic that the topic or filter stands for is the pattern's: what a rule that allows must say.
@@ -89,7 +89,7 @@ package struct TopicPattern: Sendable, Equatable {
     package static func refusesMore(denying denied: String, than filter: String) -> Bool {
         let client = ClientAccess(clientID: "x", username: "x")
         guard let pattern = try? TopicPattern(denied, matchesDollar: true),
-            let bytes = try? Template(filter).render(client)
+            let bytes = try? AccessTemplate(filter).render(client)
         else { return false }
         return bytes.withUnsafeBytes { pattern.overlaps($0, for: client) && !pattern.covers($0, for: client) }
     }

@@ -1,16 +1,16 @@
-import JSONTree
+package import JSONTree
 
 /// A JSON Web Token in its compact form, taken apart and not yet believed. [RFC 7519] [RFC 7515 §7.1]
 package struct JSONWebToken {
     let algorithm: String
     let keyID: String?
-    let claims: JSONValue
+    package let claims: JSONValue
     let signature: [UInt8]
     /// What was signed: the first two parts with their dot.
     let signed: [UInt8]
 
     /// - Returns: nil for what is no token at all, which another authenticator may understand.
-    init?(_ bytes: [UInt8]) {
+    package init?(_ bytes: [UInt8]) {
         guard bytes.count <= 64 * 1024 else { return nil }
         let parts = bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let header = Self.object(parts[0]), let claims = Self.object(parts[1]),
@@ -73,7 +73,7 @@ package struct JSONWebToken {
 
     /// Whether the token holds now. [RFC 7519 §4.1] When it was issued (`iat`) does not matter: the issuer's clock may be ahead. [EMQX #13602]
     /// - Parameter now: seconds since 1970.
-    func isInTime(now: Int64) -> Bool {
+    package func isInTime(now: Int64) -> Bool {
         // A claim that is there and is no time makes the token invalid rather than endless.
         if let expiry = time("exp") { guard let expiry, now < expiry else { return false } }
         if let start = time("nbf") { guard let start, now >= start else { return false } }
@@ -81,7 +81,7 @@ package struct JSONWebToken {
     }
 
     /// The `sub` claim. Some issuers write a number there; taken for absent, it would let all their users share sessions.
-    var subject: String? {
+    package var subject: String? {
         get throws(AccessFailure) {
             switch claims["sub"] {
             case nil, .null: return nil
@@ -92,7 +92,7 @@ package struct JSONWebToken {
         }
     }
 
-    var expiresAt: Int64? { time("exp").flatMap { $0 } }
+    package var expiresAt: Int64? { time("exp").flatMap { $0 } }
 
     /// A claim's seconds since 1970, which some issuers write as a text. [EMQX jwt: exp, nbf]
     /// - Returns: nil without the claim; a nil inside for one that is no time.

@@ -63,8 +63,6 @@ enum TokenKey: Sendable {
 package struct TokenKeySet: Sendable {
     let keys: [(id: String?, key: TokenKey)]
 
-    init(keys: [(id: String?, key: TokenKey)]) { self.keys = keys }
-
     package init(secret: [UInt8]) { keys = [(nil, TokenKey.secret(secret))] }
 
     /// - Returns: nil for what is no PEM of a usable public key.
@@ -88,14 +86,14 @@ package struct TokenKeySet: Sendable {
     }
 
     /// Whether the token names a `kid` that is not in the set, so that a newer set might verify it.
-    func lacksKey(of token: JSONWebToken) -> Bool {
+    package func lacksKey(of token: JSONWebToken) -> Bool {
         guard let id = token.keyID, !keys.contains(where: { $0.id == id }) else { return false }
         // A key without an identifier may have signed it.
         return !verifies(token)
     }
 
     /// Whether one of the keys that the token may mean has signed it.
-    func verifies(_ token: JSONWebToken) -> Bool {
+    package func verifies(_ token: JSONWebToken) -> Bool {
         keys.contains { id, key in
             (id == nil || token.keyID == nil || id == token.keyID) && key.verifies(token)
         }

@@ -17,7 +17,7 @@ package enum SecretFile {
 
     /// - Returns: nil when there is no such file.
     /// - Throws: when there is one that cannot be read.
-    static func read(_ path: String) throws(AccessFailure) -> [UInt8]? {
+    package static func read(_ path: String) throws(AccessFailure) -> [UInt8]? {
         do throws(FileReading.Failure) { return try FileReading.contents(ofFile: path, limit: limit) } catch {
             if error.code == ENOENT { return nil }
             throw AccessFailure("the file \(path) cannot be read: \(error)")
@@ -54,7 +54,7 @@ package struct AccessFailure: Error, CustomStringConvertible, Equatable {
         self.kind = kind
     }
 
-    static func noThread(_ code: Int32) -> AccessFailure {
+    package static func noThread(_ code: Int32) -> AccessFailure {
         AccessFailure("cannot create a thread: \(String(cString: strerror(code)))")
     }
 }

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 
 /// The connections to one database as one role. Entries with the same connection keys share them, so that under a

@@ -1,7 +1,8 @@
+import Access
 import ConfigSchema
 
 /// A server that holds users and access rules. A conformance is the server's settings. To add one, write its folder, and
-/// name ``DatabaseAuthenticator`` and ``DatabaseAuthorizer`` of it in the lists of types.
+/// name ``DatabaseAuthenticator`` and ``DatabaseAuthorizer`` of it in `AccessCatalogue.full`.
 protocol Database: Sendable {
     associatedtype Query: DatabaseQuery
 
@@ -42,24 +43,24 @@ protocol DatabaseQuery: Sendable {
     /// What an operator should know about the query when its entry starts.
     var advice: String? { get }
     /// Nil if a client with these values can have no row.
-    func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]?
+    func parameters(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [[UInt8]]?
     /// Checks without a client that the server accepts the query.
     func validate(on connection: Connection, deadline: Int64) throws(DatabaseError)
     func rows(_ parameters: [[UInt8]], on connection: Connection, deadline: Int64, lines: LogThrottle)
         throws(DatabaseError) -> [DatabaseRow]
     /// Where an operator finds a client's rows, if not by the values of the query's placeholders.
-    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String?
+    func place(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> String?
     /// A row as one with the columns of ``QueryPurpose/rules``.
     func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow
 }
 
 extension DatabaseQuery {
     var advice: String? { nil }
-    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String? { nil }
+    func place(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> String? { nil }
     func rule(in row: DatabaseRow) throws(AccessRuleError) -> DatabaseRow { row }
 }
 
-extension Template.Placeholder {
+extension AccessTemplate.Placeholder {
     /// A client may send an empty name in place of none. A password may be empty, and a mountpoint is by default.
     func isLacking(in value: [UInt8]?) -> Bool { self != .password && self != .mountpoint && value?.isEmpty != false }
 

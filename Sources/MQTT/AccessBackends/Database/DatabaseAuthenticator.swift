@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 
 /// Looks a client's password hash up in a database.
@@ -14,6 +15,13 @@ final class DatabaseAuthenticator<Server: Database>: Authenticator {
         init(_ keys: KeySection) {
             settings = QuerySettings(keys, for: .login)
             hash = PasswordHashSettings(in: keys, default: .sha256)
+        }
+
+        var verifiedNames: VerifiedNames {
+            let compared = query.placeholders
+            return VerifiedNames(
+                clientID: compared.contains(.clientID), username: compared.contains(.username),
+                setting: "${NAME} in the authenticator's \(query.key)")
         }
 
         func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import JSONTree
 
@@ -19,6 +20,8 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
                 "match_dollar", .bool, default: true, emqx: .absent,
                 doc: "Whether a leading `+` or `#` in a row that allows also matches `$SYS/…`." + denials)
         }
+
+        var lookup: SourceLookup? { .query(key: query.key, query.placeholders) }
 
         func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
             .remote(try DatabaseAuthorizer(self, resources))
@@ -129,7 +132,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
 }
 
 extension ClientAccess {
-    fileprivate func bytes(of placeholder: Template.Placeholder) -> [UInt8]? {
+    fileprivate func bytes(of placeholder: AccessTemplate.Placeholder) -> [UInt8]? {
         value(of: placeholder)?.bytes
     }
 }

@@ -1,3 +1,5 @@
+import Access
+
 /// Keeps an SQL query from granting through rows that are not the client's.
 ///
 /// The query runs as in EMQX, where a value that the client lacks is empty and so equals every `DEFAULT ''`. A row that
@@ -5,11 +7,11 @@
 /// would miss a row that denies, or one that a `NOT EXISTS` looks for.
 struct GrantCheck {
     private let purpose: QueryPurpose
-    private let placeholders: [Template.Placeholder]
+    private let placeholders: [AccessTemplate.Placeholder]
     private let parameters: [[UInt8]]
     let strictParameters: [[UInt8]?]
 
-    init(_ purpose: QueryPurpose, _ placeholders: [Template.Placeholder], _ parameters: [[UInt8]]) {
+    init(_ purpose: QueryPurpose, _ placeholders: [AccessTemplate.Placeholder], _ parameters: [[UInt8]]) {
         self.purpose = purpose
         self.placeholders = placeholders
         self.parameters = parameters
@@ -19,7 +21,7 @@ struct GrantCheck {
     var lacksValue: Bool { strictParameters.contains(nil) }
 
     /// The client's values, for a message.
-    var names: String { Template.Placeholder.describe(zip(placeholders, parameters)) }
+    var names: String { AccessTemplate.Placeholder.describe(zip(placeholders, parameters)) }
 
     func grants(_ row: DatabaseRow) -> Bool { purpose == .login || row["permission"] == "allow" }
 

@@ -1,3 +1,5 @@
+import Access
+
 /// A placeholder of EMQX 4. As plain text it finds no row, and so lifts a denial without a sign.
 enum LegacyPlaceholder: String, CaseIterable {
     case username = "%u"
@@ -10,7 +12,7 @@ enum LegacyPlaceholder: String, CaseIterable {
     static let names: [LegacyPlaceholder] = [.username, .clientID]
 
     private var replacement: String {
-        let placeholder: Template.Placeholder =
+        let placeholder: AccessTemplate.Placeholder =
             switch self {
             case .username: .username
             case .clientID: .clientID

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import Logging
 import Synchronization
@@ -55,7 +56,9 @@ final class QueryPool<Server: Database>: Sendable {
         query = try Server.Query(settings.query)
         hasPassword = settings.query.placeholders.contains(.password)
         lines = resources.lines
-        connections = resources.databases.pool(for: settings.server, lines: lines)
+        connections = resources.databases.pool(
+            where: { $0.server.connects(like: settings.server) },
+            orMake: { ConnectionPool(settings.server, lines: resources.lines) })
         health = SourceHealth(failure, lines: lines)
         if let advice = query.advice {
             lines.warning(
@@ -67,7 +70,7 @@ final class QueryPool<Server: Database>: Sendable {
     var clientCertificateFile: String? { settings.server.tls.isEnabled ? settings.server.tls.certificateFile : nil }
 
     /// - Parameter done: called once, on any thread.
-    func query(for address: String, _ value: (Template.Placeholder) -> [UInt8]?, _ done: @escaping Completion) {
+    func query(for address: String, _ value: (AccessTemplate.Placeholder) -> [UInt8]?, _ done: @escaping Completion) {
         guard let parameters = query.parameters(value) else { return done(.success([])) }
         let request = Request(parameters: parameters, deadline: deadline, done: done)
         let (isQueued, needsThread) = monitor.withLock {

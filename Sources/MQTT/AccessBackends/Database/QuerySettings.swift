@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import MySQL
 
@@ -5,7 +6,9 @@ import MySQL
 enum QueryPurpose {
     case login, rules
 
-    var placeholders: Set<Template.Placeholder> { self == .login ? Template.credentials : Template.client }
+    var placeholders: Set<AccessTemplate.Placeholder> {
+        self == .login ? AccessTemplate.credentials : AccessTemplate.client
+    }
 
     /// For each column that the result must have, the names that it may have.
     var requiredColumns: [[String]] {
@@ -26,13 +29,13 @@ struct QueryText: Sendable {
     /// Whether the rows are written as for EMQX 4.
     var hasLegacyRows = false
 
-    var placeholders: Set<Template.Placeholder> { Template.placeholders(in: [text]) }
+    var placeholders: Set<AccessTemplate.Placeholder> { AccessTemplate.placeholders(in: [text]) }
 
     func failure(_ problem: String) -> AccessFailure { AccessFailure("\(key): \(problem)") }
 
     /// Of the text, or of a part of it.
-    func template(_ part: String) throws(AccessFailure) -> Template {
-        do throws(AccessRuleError) { return try Template(part, allowed: purpose.placeholders) } catch {
+    func template(_ part: String) throws(AccessFailure) -> AccessTemplate {
+        do throws(AccessRuleError) { return try AccessTemplate(part, allowed: purpose.placeholders) } catch {
             throw failure("\(error)")
         }
     }

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import Synchronization
 
@@ -16,7 +17,7 @@ final class RowAlarm: Sendable {
 
     private static let duration: Int64 = 60_000
 
-    private let placeholders: [Template.Placeholder]
+    private let placeholders: [AccessTemplate.Placeholder]
     private let fault = Mutex<Fault?>(nil)
 
     /// A client has another port at each login.
@@ -32,12 +33,12 @@ final class RowAlarm: Sendable {
     func reason(for request: Request) -> String? { fault.withLock { $0?.request == request ? $0?.reason : nil } }
 
     /// Where an operator finds a client's rows.
-    func place(in query: some DatabaseQuery, _ value: (Template.Placeholder) -> [UInt8]?) -> String {
-        query.place(value) ?? Template.Placeholder.describe(placeholders.map { ($0, value($0) ?? []) })
+    func place(in query: some DatabaseQuery, _ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> String {
+        query.place(value) ?? AccessTemplate.Placeholder.describe(placeholders.map { ($0, value($0) ?? []) })
     }
 
     /// - Parameter question: whatever else decides which rows are read.
-    func request(_ value: (Template.Placeholder) -> [UInt8]?, question: Int = 0) -> Request {
+    func request(_ value: (AccessTemplate.Placeholder) -> [UInt8]?, question: Int = 0) -> Request {
         var hasher = Hasher()
         for placeholder in placeholders { hasher.combine(value(placeholder)) }
         hasher.combine(question)

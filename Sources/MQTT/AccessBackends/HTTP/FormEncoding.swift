@@ -1,3 +1,5 @@
+import Access
+
 /// `application/x-www-form-urlencoded`, and the percent-encoding of URLs.
 enum FormEncoding {
     static let contentType = "application/x-www-form-urlencoded"

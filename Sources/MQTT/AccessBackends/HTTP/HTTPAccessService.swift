@@ -1,3 +1,4 @@
+import Access
 import Logging
 
 /// An HTTP service that is asked about clients: the request's template, the connections, whether it decided last.
@@ -24,7 +25,7 @@ final class HTTPAccessService: Sendable {
     ///   - failure: the sentence of the line about a service that gives no answer.
     ///   - undecided: that of the line about an answer without a decision.
     init(
-        _ settings: HTTPAccessSettings, name: String, allowed: Set<Template.Placeholder>, failure: Logger.Message,
+        _ settings: HTTPAccessSettings, name: String, allowed: Set<AccessTemplate.Placeholder>, failure: Logger.Message,
         undecided: Logger.Message, _ resources: AccessResources
     ) throws(AccessFailure) {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
@@ -49,7 +50,7 @@ final class HTTPAccessService: Sendable {
     ///   - read: finds the decision in an answer. If it throws, the service is failing until its next decision.
     ///   - done: called once, on any thread, within the service's time.
     func ask<Decision: Sendable>(
-        about clientID: String, at address: String, _ value: (Template.Placeholder) -> [UInt8]?,
+        about clientID: String, at address: String, _ value: (AccessTemplate.Placeholder) -> [UInt8]?,
         read: @escaping @Sendable (HTTPRequestQueue.Answer) throws -> Decision,
         _ done: @escaping @Sendable (Reply<Decision>) -> Void
     ) {

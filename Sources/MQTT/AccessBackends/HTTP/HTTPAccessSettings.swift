@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 
 struct HTTPAccessSettings: Sendable {
@@ -42,5 +43,11 @@ struct HTTPAccessSettings: Sendable {
             IgnoredField("max_retries", because: "requests are not retried"),
             IgnoredField("retry_interval", because: "requests are not retried"))
         keys.markAbsentInEMQX("max_inactive", "pool_type")
+    }
+}
+
+extension HTTPAccessSettings {
+    var placeholders: Set<AccessTemplate.Placeholder> {
+        AccessTemplate.placeholders(in: [url] + (headers + body).flatMap { [$0.name, $0.value] })
     }
 }

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import JSONTree
 
@@ -19,7 +20,15 @@ final class HTTPAuthenticator: Authenticator {
         var files: [String] { http.tls.files }
 
         func check(readFile: (String) -> [UInt8]?) throws {
-            _ = try HTTPRequestTemplate(http, allowed: Template.credentials)
+            _ = try HTTPRequestTemplate(http, allowed: AccessTemplate.credentials)
+        }
+
+        /// A service that gets both names is taken to verify only the user name.
+        var verifiedNames: VerifiedNames {
+            let sent = http.placeholders
+            return VerifiedNames(
+                clientID: sent.contains(.clientID) && !sent.contains(.username), username: sent.contains(.username),
+                setting: sent.contains(.username) ? nil : "${NAME} in the authenticator's request")
         }
 
         func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {
@@ -38,7 +47,7 @@ final class HTTPAuthenticator: Authenticator {
 
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         service = try HTTPAccessService(
-            settings, name: "authentication", allowed: Template.credentials,
+            settings, name: "authentication", allowed: AccessTemplate.credentials,
             failure: "The HTTP authenticator did not respond.",
             undecided: "The HTTP authenticator gave no decision; the client is refused.", resources)
     }

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 
 /// Asks an HTTP service what a client may do. [EMQX authz: http]
@@ -13,9 +14,10 @@ final class HTTPAuthorizer: RemoteAuthorizer {
         init(_ keys: KeySection) { http = HTTPAccessSettings(keys) }
 
         var files: [String] { http.tls.files }
+        var lookup: SourceLookup? { .request(http.placeholders) }
 
         func check(readFile: (String) -> [UInt8]?) throws {
-            _ = try HTTPRequestTemplate(http, allowed: Template.request)
+            _ = try HTTPRequestTemplate(http, allowed: AccessTemplate.request)
         }
 
         func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
@@ -30,7 +32,7 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         poolSize = settings.poolSize
         service = try HTTPAccessService(
-            settings, name: "authorization", allowed: Template.request,
+            settings, name: "authorization", allowed: AccessTemplate.request,
             failure: "The HTTP authorizer did not respond; access is denied.",
             undecided: "The HTTP authorizer gave no decision; access is denied.", resources)
     }
@@ -42,7 +44,7 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     func authorize(
         _ access: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void
     ) {
-        func value(_ placeholder: Template.Placeholder) -> [UInt8]? {
+        func value(_ placeholder: AccessTemplate.Placeholder) -> [UInt8]? {
             switch placeholder {
             case .action: question.action.rawValue.bytes
             case .access: (question.action == .subscribe ? "1" : "2").bytes

@@ -1,8 +1,10 @@
+import Access
+
 /// The headers of a request to an HTTP service, with placeholders in names and values.
 ///
 /// Headers have no escaping, so a value that would not arrive unchanged is not sent at all.
 struct HTTPHeaderTemplate: Sendable {
-    private let headers: [(name: Template, value: Template)]
+    private let headers: [(name: AccessTemplate, value: AccessTemplate)]
 
     /// Bytes of one header.
     private static let maxLength = 64 * 1024
@@ -10,9 +12,11 @@ struct HTTPHeaderTemplate: Sendable {
     private static let reserved = ["host", "content-length", "content-type", "transfer-encoding"]
 
     /// Adds `Accept: application/json` unless that header is configured.
-    init(_ configured: [(name: String, value: String)], allowed: Set<Template.Placeholder>) throws(AccessRuleError) {
+    init(_ configured: [(name: String, value: String)], allowed: Set<AccessTemplate.Placeholder>)
+        throws(AccessRuleError)
+    {
         let hasAccept = configured.contains { $0.name.lowercased() == "accept" }
-        var headers: [(name: Template, value: Template)] = []
+        var headers: [(name: AccessTemplate, value: AccessTemplate)] = []
         for (name, value) in configured + (hasAccept ? [] : [("Accept", "application/json")]) {
             let allowed = Self.reserved.contains(name.lowercased()) ? [] : allowed
             do throws(AccessRuleError) { headers.append(try Self.header(name, value, allowed)) } catch {
@@ -23,14 +27,14 @@ struct HTTPHeaderTemplate: Sendable {
     }
 
     private static func header(
-        _ name: String, _ value: String, _ allowed: Set<Template.Placeholder>
-    ) throws(AccessRuleError) -> (name: Template, value: Template) {
+        _ name: String, _ value: String, _ allowed: Set<AccessTemplate.Placeholder>
+    ) throws(AccessRuleError) -> (name: AccessTemplate, value: AccessTemplate) {
         guard !allowed.isEmpty || !(name + value).contains("${") else {
             throw AccessRuleError("placeholders are not allowed")
         }
-        let name = try Template(name, allowed: allowed)
-        let value = try Template(String(value.trimmingWhitespace), allowed: allowed)
-        let sample: (Template.Placeholder) -> [UInt8]? = { _ in "x".bytes }
+        let name = try AccessTemplate(name, allowed: allowed)
+        let value = try AccessTemplate(String(value.trimmingWhitespace), allowed: allowed)
+        let sample: (AccessTemplate.Placeholder) -> [UInt8]? = { _ in "x".bytes }
         guard name.beginsWithText, isName(name.render(sample)) else {
             throw AccessRuleError("a name must have only letters, digits and hyphens, and not begin with a placeholder")
         }
@@ -39,8 +43,8 @@ struct HTTPHeaderTemplate: Sendable {
     }
 
     /// - Returns: the header lines, or nil if one of the client's values does not fit into a header.
-    func render(_ value: (Template.Placeholder) -> [UInt8]?) -> [String]? {
-        func isIntact(_ placeholder: Template.Placeholder) -> Bool {
+    func render(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [String]? {
+        func isIntact(_ placeholder: AccessTemplate.Placeholder) -> Bool {
             // Servers trim values, and would take the user `admin ` for `admin`.
             let bytes = value(placeholder) ?? []
             return !(bytes.prefix(1) + bytes.suffix(1)).contains { " \t".utf8.contains($0) }

@@ -1,3 +1,4 @@
+import Access
 import JSONTree
 
 extension HTTPRequestQueue.Answer {

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import ConfigSchema
 import Glibc

@@ -1,3 +1,4 @@
+import Access
 import JSONTree
 
 /// Builds the request to an HTTP service from what it is to know. Values are encoded for where they stand: in the URL, in
@@ -6,12 +7,12 @@ struct HTTPRequestTemplate: Sendable {
     private let method: HTTPAccessSettings.Method
     /// Scheme and authority: constant, so that no value chooses the host.
     private let origin: String
-    private let path: Template
-    private let fields: [(name: String, value: Template)]
+    private let path: AccessTemplate
+    private let fields: [(name: String, value: AccessTemplate)]
     private let headers: HTTPHeaderTemplate
     private let isForm: Bool
 
-    init(_ settings: HTTPAccessSettings, allowed: Set<Template.Placeholder>) throws(AccessRuleError) {
+    init(_ settings: HTTPAccessSettings, allowed: Set<AccessTemplate.Placeholder>) throws(AccessRuleError) {
         method = settings.method
         let url = settings.url
         guard url.hasPrefix("http://") || url.hasPrefix("https://"), let slashes = url.firstRange(of: "://") else {
@@ -22,9 +23,9 @@ struct HTTPRequestTemplate: Sendable {
         guard end > slashes.upperBound, !origin.contains("${"), !origin.contains("@") else {
             throw AccessRuleError("the URL needs a host without placeholders and without a user name")
         }
-        path = try Template(String(url[end...]), allowed: allowed)
-        var fields: [(name: String, value: Template)] = []
-        for (name, value) in settings.body { fields.append((name, try Template(value, allowed: allowed))) }
+        path = try AccessTemplate(String(url[end...]), allowed: allowed)
+        var fields: [(name: String, value: AccessTemplate)] = []
+        for (name, value) in settings.body { fields.append((name, try AccessTemplate(value, allowed: allowed))) }
         self.fields = fields
         let type = settings.headers.last { $0.name.lowercased() == "content-type" }?.value ?? ""
         isForm = FormEncoding.isForm(type)
@@ -36,7 +37,7 @@ struct HTTPRequestTemplate: Sendable {
     /// - Parameter value: a placeholder's value; nil where the client has none, which is an empty text then.
     /// - Returns: nil when a value would lead to another path of the service (a client named `..`), when it would not arrive
     ///   unchanged in a header or in JSON, and when the body is too long: control characters take six bytes each in JSON.
-    func render(_ value: (Template.Placeholder) -> [UInt8]?) -> HTTPRequestQueue.Request? {
+    func render(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> HTTPRequestQueue.Request? {
         let path = path.render { value($0).map(FormEncoding.percentEncoded) }
         guard !Self.leadsElsewhere(path), let headers = headers.render(value) else { return nil }
         var url = origin + String(decoding: path, as: UTF8.self)
@@ -50,7 +51,7 @@ struct HTTPRequestTemplate: Sendable {
         return HTTPRequestQueue.Request(url: url, body: body, headers: headers)
     }
 
-    private func form(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8] {
+    private func form(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [UInt8] {
         let pairs = fields.map { field in
             FormEncoding.percentEncoded(field.name.bytes) + "=".bytes
                 + FormEncoding.percentEncoded(field.value.render(value))
@@ -59,7 +60,7 @@ struct HTTPRequestTemplate: Sendable {
     }
 
     /// Nil for a password that is not UTF-8: replacing its bytes with U+FFFD would make different passwords equal.
-    private func json(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8]? {
+    private func json(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [UInt8]? {
         var members: [String: JSONValue] = [:]
         for field in fields {
             guard let text = String(validating: field.value.render(value), as: UTF8.self) else { return nil }
@@ -81,6 +82,8 @@ struct HTTPRequestTemplate: Sendable {
 extension ChainKind {
     /// Whether an HTTP entry of this chain takes the placeholder, such as `clientid`.
     package func takes(placeholder name: String) -> Bool {
-        (try? Template("${\(name)}", allowed: self == .authentication ? Template.credentials : Template.request)) != nil
+        (try? AccessTemplate(
+            "${\(name)}", allowed: self == .authentication ? AccessTemplate.credentials : AccessTemplate.request))
+            != nil
     }
 }

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import Logging
 
@@ -11,6 +12,8 @@ final class TokenAuthenticator: Authenticator {
 
         init(_ keys: KeySection) { token = TokenSettings(keys) }
 
+        var takesTokenAsUsername: Bool { token.place == .username }
+
         var files: [String] {
             let keySet = token.keySet.flatMap { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? nil : $0 }
             let publicKey = token.publicKey.flatMap { $0.hasPrefix("-----BEGIN") ? nil : $0 }
@@ -18,8 +21,16 @@ final class TokenAuthenticator: Authenticator {
         }
 
         func check(readFile: (String) -> [UInt8]?) throws {
-            for claim in token.claims { _ = try Template(claim.value) }
+            for claim in token.claims { _ = try AccessTemplate(claim.value) }
             if token.keySet == nil { _ = try TokenKeySource(token, lines: LogThrottle(Logger(label: "check"))) }
+        }
+
+        var verifiedNames: VerifiedNames {
+            let claimed = AccessTemplate.placeholders(in: token.claims.map(\.value))
+            return VerifiedNames(
+                clientID: claimed.contains(.clientID),
+                username: token.place == .username || claimed.contains(.username),
+                setting: #"verify_claims: {sub: "${NAME}"}"#)
         }
 
         func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {
@@ -31,21 +42,22 @@ final class TokenAuthenticator: Authenticator {
 
     private let settings: TokenSettings
     private let source: TokenKeySource
-    private let claims: [(name: String, value: Template)]
+    private let claims: [(name: String, value: AccessTemplate)]
     private let lines: LogThrottle
 
     private init(_ settings: TokenSettings, lines: LogThrottle) throws(AccessFailure) {
         self.settings = settings
         self.lines = lines
-        var claims: [(name: String, value: Template)] = []
+        var claims: [(name: String, value: AccessTemplate)] = []
         do throws(AccessRuleError) {
-            for (name, value) in settings.claims { claims.append((name, try Template(value))) }
+            for (name, value) in settings.claims { claims.append((name, try AccessTemplate(value))) }
         } catch { throw AccessFailure("verify_claims: \(error)") }
         self.claims = claims
         source = try TokenKeySource(settings, lines: lines)
     }
 
     var isRemote: Bool { source.isRemote }
+    var takesTokens: Bool { true }
     func reload() throws(AccessFailure) -> Set<[UInt8]> {
         try source.reload()
         return []

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import Dispatch
 import Synchronization
@@ -50,7 +51,7 @@ final class TokenKeySource: Sendable {
             }
         } else if settings.algorithm == .hmac {
             origin = .fixed
-            state.keys = TokenKeySet(keys: [(nil, try Self.secret(settings))])
+            state.keys = TokenKeySet(secret: try Self.secret(settings))
         } else if let text = settings.publicKey {
             origin = text.hasPrefix("-----BEGIN") ? .fixed : .publicKeyFile(text)
             state.keys = try Self.publicKey(text)
@@ -165,13 +166,13 @@ extension TokenKeySource {
         } catch { throw AccessFailure("jwt: \(error)") }
     }
 
-    private static func secret(_ settings: TokenSettings) throws(AccessFailure) -> TokenKey {
+    private static func secret(_ settings: TokenSettings) throws(AccessFailure) -> [UInt8] {
         guard let text = settings.secret?.revealed, !text.isEmpty else { throw AccessFailure("jwt: secret is empty") }
-        guard settings.secretIsBase64 else { return .secret(text.bytes) }
+        guard settings.secretIsBase64 else { return text.bytes }
         guard let bytes = Encoding.unbase64(text), !bytes.isEmpty else {
             throw AccessFailure("jwt: secret is not valid Base64")
         }
-        return .secret(bytes)
+        return bytes
     }
 
     private static func publicKey(_ text: String) throws(AccessFailure) -> TokenKeySet {
@@ -182,10 +183,10 @@ extension TokenKeySource {
             }
             pem = String(decoding: bytes, as: UTF8.self)
         }
-        guard let key = TokenKey(pem: pem) else {
+        guard let keys = TokenKeySet(pem: pem) else {
             throw AccessFailure("jwt: public_key is not an RSA (2048 bits or more), P-256 or P-384 key in PEM format")
         }
-        return TokenKeySet(keys: [(nil, key)])
+        return keys
     }
 
     private static func readSet(_ path: String) throws(AccessFailure) -> TokenKeySet {

@@ -1,3 +1,4 @@
+import AccessBackends
 import ConfigSchema
 import Control
 import FoundationEssentials
@@ -24,7 +25,7 @@ struct EvidenceCollector: Sendable {
         // If this fails, so does reading the file, which is then a finding.
         if let file { _ = chdir(URL(fileURLWithPath: file).deletingLastPathComponent().path) }
         let found = BackgroundWork(seconds: seconds) {
-            BrokerConfiguration.find(file: file, environment: .process()).configuration?.node
+            BrokerConfiguration.find(file: file, environment: .process(), catalogue: .full).configuration?.node
         }.wait()
         // Reading the files reports why the node cannot be found.
         let node = try? found.get()

@@ -1,3 +1,5 @@
+import Access
+
 /// A query whose placeholders are bound parameters: `… WHERE username = ${username}` is sent as `… = ?`.
 struct MySQLTemplate: Sendable {
     struct Statement: Sendable {
@@ -37,12 +39,12 @@ struct MySQLTemplate: Sendable {
 
     private static let widerLimit = 1000
 
-    let placeholders: [Template.Placeholder]
+    let placeholders: [AccessTemplate.Placeholder]
     let runs: Runs
     /// For a query that ends with `LIMIT 1`, the same with a limit that leaves room for all spellings of a name.
     let widerRuns: Runs?
     /// The names that are somewhere compared by a column's collation, or may be.
-    let looseNames: [Template.Placeholder]
+    let looseNames: [AccessTemplate.Placeholder]
     /// The server knows a procedure's columns only when it runs.
     let isCall: Bool
 
@@ -88,7 +90,7 @@ struct MySQLTemplate: Sendable {
     }
 
     /// Whether a client has a say in it.
-    private static func isName(_ placeholder: Template.Placeholder) -> Bool {
+    private static func isName(_ placeholder: AccessTemplate.Placeholder) -> Bool {
         ![.peerHost, .peerPort, .listener, .protocolName].contains(placeholder)
     }
 

@@ -1,3 +1,4 @@
+import Access
 import MySQL
 
 /// A piece of a MySQL query.
@@ -8,7 +9,7 @@ enum MySQLToken: Equatable {
     case other([UInt8])
     /// White space or a comment.
     case space([UInt8])
-    case value(Template.Placeholder)
+    case value(AccessTemplate.Placeholder)
 
     /// A placeholder's is empty.
     var text: [UInt8] {
@@ -55,9 +56,10 @@ enum MySQLToken: Equatable {
     }
 
     /// The query with a `?` for each placeholder, and the placeholders by their offsets.
-    private static func marked(_ query: QueryText) throws(AccessFailure) -> ([UInt8], [Int: Template.Placeholder]) {
+    private static func marked(_ query: QueryText) throws(AccessFailure) -> ([UInt8], [Int: AccessTemplate.Placeholder])
+    {
         var text: [UInt8] = []
-        var placeholders: [Int: Template.Placeholder] = [:]
+        var placeholders: [Int: AccessTemplate.Placeholder] = [:]
         for piece in try query.template(query.text).pieces {
             switch piece {
             case .text(let bytes): text += bytes

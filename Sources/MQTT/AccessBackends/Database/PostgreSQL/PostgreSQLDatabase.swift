@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import ConfigSchema
 import PostgreSQL
@@ -43,7 +44,7 @@ struct PostgreSQLLookup: DatabaseQuery {
     }
 
     /// A value that the client lacks is empty; see ``GrantCheck``.
-    func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
+    func parameters(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
         template.placeholders.map { value($0) ?? [] }
     }
 

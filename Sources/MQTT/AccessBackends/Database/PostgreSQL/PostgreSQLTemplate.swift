@@ -1,7 +1,9 @@
+import Access
+
 /// A query whose placeholders are bound parameters: `… WHERE username = ${username}` is sent as `… = $1`.
 struct PostgreSQLTemplate: Sendable {
     let sql: String
-    let placeholders: [Template.Placeholder]
+    let placeholders: [AccessTemplate.Placeholder]
     /// The indices of those that a column has to equal. A value that the client lacks would find the rows with `''` there.
     let compared: Set<Int>
 
@@ -9,7 +11,7 @@ struct PostgreSQLTemplate: Sendable {
     init(_ query: QueryText) throws(AccessFailure) {
         var pieces = try query.template(query.text).pieces
         var sql: [UInt8] = []
-        var placeholders: [Template.Placeholder] = []
+        var placeholders: [AccessTemplate.Placeholder] = []
         for index in pieces.indices {
             switch pieces[index] {
             case .text(let text): sql += text

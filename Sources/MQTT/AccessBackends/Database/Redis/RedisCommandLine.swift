@@ -1,3 +1,5 @@
+import Access
+
 /// Splits a `cmd` into arguments as `redis-cli` does. That happens before a client's values go in, so none of them can
 /// begin another argument. [EMQX emqx_redis_command]
 struct RedisCommandLine {

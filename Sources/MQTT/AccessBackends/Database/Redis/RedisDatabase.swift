@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import ConfigSchema
 import JSONTree
@@ -22,7 +23,7 @@ struct RedisLookup: DatabaseQuery {
 
     private let name: [UInt8]
     /// The key, and the fields.
-    private let arguments: [Template]
+    private let arguments: [AccessTemplate]
     /// The fields of a login; nil for rules.
     private let columns: [String]?
     private let hasLegacyRows: Bool
@@ -85,12 +86,12 @@ struct RedisLookup: DatabaseQuery {
     }
 
     /// Differs from EMQX: a client that lacks a value has no key, where it would share `mqtt_user:` with all such clients.
-    func parameters(_ value: (Template.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
+    func parameters(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [[UInt8]]? {
         let lacksValue = arguments.flatMap(\.placeholders).contains { $0.isLacking(in: value($0)) }
         return lacksValue ? nil : arguments.map { $0.render(value) }
     }
 
-    func place(_ value: (Template.Placeholder) -> [UInt8]?) -> String? {
+    func place(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> String? {
         arguments.first.map { key in
             let shown = key.render { $0 == .password ? "${password}".bytes : value($0) }
             return "the key \"\(String(decoding: shown, as: UTF8.self).bounded)\""

@@ -1,8 +1,8 @@
 import Buffers
 
 /// Text with `${clientid}` and the like in it. [EMQX placeholders]
-struct Template: Sendable, Equatable {
-    enum Placeholder: Sendable, Hashable {
+package struct AccessTemplate: Sendable, Equatable {
+    package enum Placeholder: Sendable, Hashable {
         case clientID, username, password, peerHost, peerPort, commonName, subject, protocolName, listener, mountpoint
         case action, topic, qos, retain
         /// The action as a number: 1 for a subscription, 2 for a message.
@@ -32,7 +32,7 @@ struct Template: Sendable, Equatable {
             }
         }
 
-        var name: String {
+        package var name: String {
             if case .attribute(let name) = self { Self.attributePrefix + name } else { Self.names[self] ?? "" }
         }
 
@@ -41,27 +41,29 @@ struct Template: Sendable, Equatable {
         }
     }
 
-    enum Piece: Sendable, Equatable {
+    package enum Piece: Sendable, Equatable {
         case text([UInt8])
         case value(Placeholder)
     }
 
-    let pieces: [Piece]
+    package let pieces: [Piece]
 
     /// What a topic or a claim may ask for.
-    static let identity: Set<Placeholder> = [.clientID, .username, .peerHost, .commonName, .subject, .anyAttribute]
+    package static let identity: Set<Placeholder> = [
+        .clientID, .username, .peerHost, .commonName, .subject, .anyAttribute,
+    ]
     /// What a request to an authenticator may ask for.
-    static let credentials: Set<Placeholder> = identity.union([.password, .peerPort, .protocolName, .listener])
+    package static let credentials: Set<Placeholder> = identity.union([.password, .peerPort, .protocolName, .listener])
     /// What a query for a client's rules may ask for.
-    static let client: Set<Placeholder> = identity.union([.listener, .mountpoint])
+    package static let client: Set<Placeholder> = identity.union([.listener, .mountpoint])
     /// What a request to an authorizer may ask for.
-    static let request: Set<Placeholder> = client.union([
+    package static let request: Set<Placeholder> = client.union([
         .action, .access, .topic, .qos, .retain, .protocolName, .password,
     ])
 
     /// As in EMQX, `${.username}` is `${username}`, and `${$}` is a dollar sign.
     /// - Throws: for a placeholder that is not allowed: as text it would match what nobody meant.
-    init(_ text: String, allowed: Set<Placeholder> = identity) throws(AccessRuleError) {
+    package init(_ text: String, allowed: Set<Placeholder> = identity) throws(AccessRuleError) {
         var pieces: [Piece] = []
         var literal: [UInt8] = []
         var rest = Substring(text)
@@ -89,18 +91,18 @@ struct Template: Sendable, Equatable {
     }
 
     /// The text, when there is nothing to put in.
-    var constant: [UInt8]? {
+    package var constant: [UInt8]? {
         if pieces.count == 1, case .text(let text) = pieces[0] { text } else { nil }
     }
 
-    var beginsWithText: Bool { if case .text? = pieces.first { true } else { false } }
+    package var beginsWithText: Bool { if case .text? = pieces.first { true } else { false } }
 
-    var placeholders: [Placeholder] {
+    package var placeholders: [Placeholder] {
         pieces.compactMap { if case .value(let placeholder) = $0 { placeholder } else { nil } }
     }
 
     /// The text with the given values; a placeholder without a value is empty.
-    func render(_ value: (Placeholder) -> [UInt8]?) -> [UInt8] {
+    package func render(_ value: (Placeholder) -> [UInt8]?) -> [UInt8] {
         pieces.flatMap { piece in
             switch piece {
             case .text(let text): text
@@ -110,7 +112,7 @@ struct Template: Sendable, Equatable {
     }
 
     /// Nil when the client lacks a value.
-    func render(_ client: ClientAccess) -> [UInt8]? {
+    package func render(_ client: ClientAccess) -> [UInt8]? {
         var result: [UInt8] = []
         for piece in pieces {
             switch piece {

@@ -1,0 +1,32 @@
+/// The authenticators, authorization sources and attribute functions that a configuration may name.
+///
+/// Those that need a client library or the rule engine are in the module `AccessBackends`, so that the broker does not
+/// depend on them. Whoever loads a configuration passes that module's `AccessCatalogue.full`.
+package struct AccessCatalogue: Sendable {
+    package let authenticators: EntryTypes<AuthenticatorSettings>
+    package let sources: EntryTypes<SourceSettings>
+    let functions: AttributeFunctions
+
+    /// This module's own types. They suffice for default values, but not for reading a user's configuration.
+    package static let builtIn = AccessCatalogue(
+        passwordBackends: [], tokenAuthenticators: [], remoteSources: [],
+        functions: AttributeFunctions(names: []) { _, _ in nil })
+
+    /// Adds types to this module's own. The reference and the dashboard list them in this order.
+    package init(
+        passwordBackends: [any AuthenticatorType.Type], tokenAuthenticators: [any AuthenticatorType.Type],
+        remoteSources: [any SourceType.Type], functions: AttributeFunctions
+    ) {
+        var types: [any AuthenticatorType.Type] = [
+            PasswordAuthenticator.BuiltInOptions.self, PasswordAuthenticator.FileOptions.self,
+        ]
+        types += passwordBackends
+        types.append(ScramAuthenticator.Options.self)
+        types += tokenAuthenticators
+        types.append(CertificateAuthenticator.Options.self)
+        authenticators = EntryTypes(types)
+        let localSources: [any SourceType.Type] = [FileSourceOptions.self, BuiltInSourceOptions.self]
+        sources = EntryTypes(localSources + remoteSources)
+        self.functions = functions
+    }
+}
