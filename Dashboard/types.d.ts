@@ -72,6 +72,8 @@ interface NodeStatus {
 interface Alarm {
   node: string;
   name: string;
+  kind: string;
+  subject?: string;
   message: string;
   activated: boolean;
   activate_at: string;

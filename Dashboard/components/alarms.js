@@ -1,4 +1,4 @@
-import { ACTION_KINDS, classify } from "../core/alarms.js";
+import { classify } from "../core/alarms.js";
 import { h } from "../core/dom.js";
 import { duration, timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
@@ -7,15 +7,12 @@ import { icon } from "./icon.js";
 import { displayName, payloadCheckLink, ruleLink, sinkLink, withDisplayNames } from "./links.js";
 import { nodeMessage } from "./states.js";
 
-/**
- * @param {string} kind
- * @param {string} subject
- */
-export function subjectOf(kind, subject) {
-  if (ACTION_KINDS.includes(kind)) return sinkLink(subject);
-  if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
-  if (kind.startsWith("source_")) return h("a", { href: href("sources", subject) }, subject);
-  if (kind === "payloads_invalid") return payloadCheckLink(subject);
+/** @param {ReturnType<typeof classify>} alarm */
+export function subjectOf({ about, subject }) {
+  if (about === "action") return sinkLink(subject);
+  if (about === "rule") return ruleLink(subject);
+  if (about === "source") return h("a", { href: href("sources", subject) }, subject);
+  if (about === "payloadCheck") return payloadCheckLink(subject);
   return h("span", { class: "muted" }, displayName(subject));
 }
 
@@ -25,8 +22,9 @@ export function subjectOf(kind, subject) {
  * @param {string[]} others the titles of further alarms of its subject
  */
 export function alarmItem(raised, control, others = []) {
-  const [{ name, message, activated, duration: lasted }] = raised;
-  const { kind, subject, tone, title } = classify(name);
+  const [{ message, activated, duration: lasted }] = raised;
+  const classified = classify(raised[0]);
+  const { kind, tone, title } = classified;
   const since = Math.min(...raised.map((alarm) => Date.parse(alarm.activate_at)));
   const nodes = raised.map(({ node }) => node).join(", ");
   return h(
@@ -36,7 +34,7 @@ export function alarmItem(raised, control, others = []) {
     h(
       "div",
       {},
-      h("div", { class: "row" }, h("strong", {}, title), subjectOf(kind, subject)),
+      h("div", { class: "row" }, h("strong", {}, title), subjectOf(classified)),
       h("p", {}, nodeMessage(kind, withDisplayNames(message))),
       others.length > 0 && h("p", {}, t("Also: {alarms}", { alarms: others.join(t(", ")) })),
       h(

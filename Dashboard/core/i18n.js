@@ -29,8 +29,8 @@ export function t(text, values = {}) {
 
 /**
  * The meaning of one of the node's codes, for a reader who may not read its English message.
- * @param {string} code an alarm's kind, a diagnostic's code, a rule error's name, `health_` and a verdict's
- *   reason, or `type_` and a type of action
+ * @param {string} code an alarm's kind, `title_` and that, a diagnostic's code, a rule error's name, `health_` and a
+ *   verdict's reason, or `type_` and a type of action
  * @returns {string | undefined} undefined in English
  */
 export function meaningOf(code) {

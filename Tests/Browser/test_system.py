@@ -69,7 +69,7 @@ def test_an_alarm_is_in_chinese_and_goes_to_the_history(lone_node, open_tab):
     publish(lone_node, MARKUP, ["not JSON"] * 10, MARKUP)
     tab = open_tab(lone_node, "zh-CN")
     tab.go("")
-    expect(tab.main.locator(".verdict strong")).to_have_text(tab.t("A rule is failing"))
+    expect(tab.main.locator(".verdict strong")).to_have_text("有规则执行出错")
     expect(tab.main.locator(".verdict p")).to_have_text(f"sum · 位于 {lone_node.api.get('overview')['node']}")
     expect(tab.card("Alarms").get_by_role("link", name="历史告警")).to_be_visible()
     expect(tab.page.get_by_role("img", name=tab.t("{n} alarm|{n} alarms", n=1))).to_be_visible()

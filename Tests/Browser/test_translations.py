@@ -41,12 +41,8 @@ def test_every_mqtt_error_code_and_drop_reason_is_put_into_words():
     assert {*codes, *drops} - set(known) == set()
 
 
-def test_every_alarm_has_a_title_and_every_alarm_and_sql_code_a_chinese_meaning():
-    table = (ROOT / "docs/guide/alarms.md").read_text().split("\n## ")[0]
-    rows = re.findall(r"^\| (`.*?) \|", table, re.MULTILINE)
-    kinds = {kind for row in rows for kind in re.findall(r"(?:^|, )`(\w+)", row)}
-    assert "node_down" in kinds
-    assert set(re.findall(r'^    \["(\w+)"', (FOLDER / "core/alarms.js").read_text(), re.MULTILINE)) == kinds
+def test_every_sql_code_has_a_chinese_meaning():
     codes = set(re.findall(r"^### (SQL\d+)", (ROOT / "docs/reference/diagnostics.md").read_text(), re.MULTILINE))
+    assert "SQL001" in codes
     explained = set(re.findall(r"^  (\w+):", (FOLDER / "locales/zh-codes.js").read_text(), re.MULTILINE))
-    assert (kinds | codes) - explained == set()
+    assert codes - explained == set()

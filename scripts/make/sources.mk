@@ -38,6 +38,10 @@ commands-page: current-build ## write docs/reference/commands.md, the page of th
 action-keys-page: current-build ## write docs/reference/action-keys.md, the page of the keys of actions, connectors and sources
 	python3 scripts/action-keys-page.py $(CURRENT_BIN) > docs/reference/action-keys.md
 
+.PHONY: alarms-page
+alarms-page: ## write the table in docs/guide/alarms.md and the dashboard's texts of the alarms
+	UPDATE_DOCS=1 $(MAKE) check FILTER=ProblemsTests
+
 .PHONY: conformance-page
 conformance-page: ## write docs/conformance.md: MQTT's statements, the code and the tests that bear their numbers
 	@python3 scripts/conformance-page.py

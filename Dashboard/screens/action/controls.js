@@ -63,7 +63,7 @@ export function controls(sink, refresh) {
     refresh();
   });
   const isBackingOff = typeof sink.next_attempt_ms === "number" || sink.status === "disconnected";
-  const isStuck = status.overview?.alarms.some(({ name }) => name === `row_stuck:${sink.id}`);
+  const isStuck = status.overview?.alarms.some(({ kind, subject }) => kind === "row_stuck" && subject === sink.id);
   const test = async () =>
     openDialog(t("Response"), responseView((await operate("sinks.test", { id: sink.id })).response, true));
   return [

@@ -180,7 +180,7 @@ function headline(overview, health) {
   if (nodes.tone !== "good") return nodes;
   if (worst) {
     const parts = [
-      worst.subject && subjectOf(worst.kind, worst.subject),
+      worst.subject && subjectOf(worst),
       t("On {nodes}", { nodes: worst.raised.map(({ node }) => node).join(", ") }),
       others.length > 0 && t("{n} more alarm|{n} more alarms", { n: others.length }),
       members(overview).length > 1 && nodes.title,

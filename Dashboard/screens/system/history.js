@@ -67,13 +67,13 @@ function chosenAlarms(page, alarms) {
   const found = alarms.filter(
     (raised) =>
       !text ||
-      raised.some(({ name, node, message }) =>
-        [classify(name).title, name, node, message].join(" ").toLowerCase().includes(text),
+      raised.some((alarm) =>
+        [classify(alarm).title, alarm.name, alarm.node, alarm.message].join(" ").toLowerCase().includes(text),
       ),
   );
   /** @type {Map<string, (raised: Alarm[]) => number>} */
   const values = new Map([
-    ["severity", ([{ name }]) => classify(name).rank],
+    ["severity", ([alarm]) => classify(alarm).rank],
     ["start", ([alarm]) => Date.parse(alarm.activate_at)],
     ["duration", ([alarm]) => alarm.duration],
   ]);
@@ -96,12 +96,12 @@ export function alarmLists(page) {
   const severities = {
     name: "severity",
     labels: { bad: ["bad", t("Critical")], warning: ["warning", t("Warning")] },
-    of: ([{ name }]) => classify(name).tone,
+    of: ([alarm]) => classify(alarm).tone,
   };
-  const deactivate = (/** @type {Alarm} */ { name, activated }) =>
-    activated &&
+  const deactivate = (/** @type {Alarm} */ alarm) =>
+    alarm.activated &&
     session.isAdministrator &&
-    button(t("Deactivate"), () => confirmDeactivate({ ...classify(name), name }, refresh));
+    button(t("Deactivate"), () => confirmDeactivate(classify(alarm), refresh));
   /** @type {(title: string, alarms: Alarm[][]) => Child} */
   const list = (title, alarms) => {
     const shown = inChosenState(page, alarms, severities);

@@ -94,7 +94,7 @@ def test_the_reference_lists_exactly_the_codes():
     checks = [path for path in ROOT.glob("Sources/sluice/Doctor/Checks/*.swift") if path.stem != "AlarmChecks"]
     used = set().union(*(words(r'"([a-z]+(?:_[a-z]+)+)"', path) for path in checks))
     reasons = words(r'^    case \w+ = "(\w+)"', "Sources/Admin/Control/Health/Verdicts/HealthReason.swift")
-    alarm_kinds = words(r'^    \["(\w+)"', "Dashboard/core/alarms.js")
+    alarm_kinds = words(r'^  \["(\w+)"', "Dashboard/core/alarm-kinds.js")
     table = (ROOT / "docs/reference/doctor.md").read_text().split("| `check` | `code` |")[1]
     listed = set(re.findall(r"`(\w+)`", "".join(re.findall(r"^\| .*? \| (.*) \|$", table, re.MULTILINE))))
     assert "node_stopped" in listed and listed == used - reasons - alarm_kinds

@@ -1,8 +1,9 @@
 import Broker
 import ConfigSchema
 package import JSONTree
+package import Problems
 
-/// The members of EMQX's `GET /alarms`, and `activated`.
+/// The members of EMQX's `GET /alarms`, `activated`, and those from `kind` on.
 package struct AlarmRecord: ControlMessage {
     package var node: String
     package var name: String
@@ -13,6 +14,35 @@ package struct AlarmRecord: ControlMessage {
     /// Milliseconds.
     package var duration: Int
     package var details: [String: JSONValue]
+    /// This and `severity` are text, so that a node can pass on the alarm of a later version.
+    package var kind: String
+    package var subject: String?
+    package var severity: String
+    package var cause: String
+    package var remedy: String
+
+    package var id: AlarmID { AlarmID(name: name) }
+}
+
+extension AlarmRecord {
+    /// A node of version 0.4 sends nothing from `kind` on, so the catalogue supplies that.
+    package init(from decoder: any Decoder) throws {
+        let values = try decoder.container(keyedBy: CodingKeys.self)
+        node = try values.decode(String.self, forKey: .node)
+        name = try values.decode(String.self, forKey: .name)
+        message = try values.decode(String.self, forKey: .message)
+        activated = try values.decode(Bool.self, forKey: .activated)
+        activateAt = try values.decode(String.self, forKey: .activateAt)
+        deactivateAt = try values.decodeIfPresent(String.self, forKey: .deactivateAt)
+        duration = try values.decode(Int.self, forKey: .duration)
+        details = try values.decode([String: JSONValue].self, forKey: .details)
+        let id = AlarmID(name: name)
+        kind = try values.decodeIfPresent(String.self, forKey: .kind) ?? id.kind.name
+        subject = try values.decodeIfPresent(String.self, forKey: .subject) ?? id.subject
+        severity = try values.decodeIfPresent(String.self, forKey: .severity) ?? id.kind.severity.rawValue
+        cause = try values.decodeIfPresent(String.self, forKey: .cause) ?? message
+        remedy = try values.decodeIfPresent(String.self, forKey: .remedy) ?? id.kind.remedy
+    }
 }
 
 package enum AlarmOperations {
@@ -31,12 +61,13 @@ package enum AlarmOperations {
         let (table, now) = (plane.node.alarms, AlarmTable.microseconds())
         let alarms = (query.activated != false ? table.activated : []) + (query.activated != true ? table.history : [])
         func time(_ microseconds: Int64) -> String { Timestamp.rfc3339(milliseconds: microseconds / 1000) }
-        return alarms.map {
-            AlarmRecord(
-                node: plane.node.name, name: $0.name, message: $0.message, activated: $0.isActive,
-                activateAt: time($0.activatedAt),
-                deactivateAt: $0.deactivatedAt.map(time), duration: Int($0.duration(now: now)),
-                details: $0.details.mapValues(json))
+        return alarms.map { alarm in
+            let id = AlarmID(name: alarm.name)
+            return AlarmRecord(
+                node: plane.node.name, name: alarm.name, message: alarm.message, activated: alarm.isActive,
+                activateAt: time(alarm.activatedAt), deactivateAt: alarm.deactivatedAt.map(time),
+                duration: Int(alarm.duration(now: now)), details: alarm.details.mapValues(json), kind: id.kind.name,
+                subject: id.subject, severity: id.kind.severity.rawValue, cause: alarm.message, remedy: id.kind.remedy)
         }
     }
 
