@@ -119,8 +119,9 @@ let admin = [
         "Admin/Control",
         [
             "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
-            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine",
-            "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque, log,
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue",
+            "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque,
+            log,
         ], unoptimised),
     module(
         "Admin/Setup",
@@ -239,6 +240,7 @@ let cluster = [
 ]
 
 let base = [
+    module("Base/Problems", ["Buffers"], unoptimised),
     module("Base/Compression", ["Buffers", "CZlib"]),
     module("Base/Storage", ["Buffers", "CCRC32C"]),
     module("Base/TLSChannel", ["Buffers", "TLS", nioCore]),
@@ -337,6 +339,7 @@ let testsAndBenchmarks = [
             "JSONTree", "RuleEngine", "RuleFiles", "Sinks",
         ]),
     tests("CompressionTests", ["Buffers", "Compression"]),
+    tests("ProblemsTests", ["Problems"]),
     tests("SessionsTests", ["Buffers", "Sessions", "Storage"]),
     tests("SinksTests", ["Buffers", "Dispatcher", "HTTPClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
     tests("StorageTests", ["Buffers", "Storage", "CCRC32C"]),

@@ -100,9 +100,9 @@ struct HealthTests {
     }
 
     @Test func `a session log without a leader is recovered only if a core node is down`() {
-        let advice = ClusterSummary.adviceOnSessionLog(downCores: ["n1"])
+        let advice = ClusterSummary.adviceOnSessionLog(downCores: ["n1"]).next
         #expect(advice.contains("start n1;") && advice.contains("cluster recover"))
-        #expect(!ClusterSummary.adviceOnSessionLog(downCores: []).contains("recover"))
+        #expect(!ClusterSummary.adviceOnSessionLog(downCores: []).text.contains("recover"))
     }
 
     @Test(arguments: [("order", "order: none"), ("rate_limit", "Raise rate_limit"), ("receiver", "batch.max_messages")])

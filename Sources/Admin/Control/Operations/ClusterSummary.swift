@@ -24,9 +24,19 @@ package struct ClusterSummary: ControlMessage {
     package var changes: [MemberChange]?
     /// What is wrong, and the next step.
     package var advice: String?
+    /// The same in its parts. A standalone node and a node of version 0.4 omit it.
+    package var adviceParts: Advice?
     /// `ok` after a change, like the next.
     package var result: String?
     package var notes: [String]?
+
+    package struct Advice: ControlMessage {
+        /// Empty if the other members of the summary show it.
+        package var cause = ""
+        package var next: String
+
+        package var text: String { cause.isEmpty ? "Next: \(next)" : "\(cause)\nNext: \(next)" }
+    }
 
     package struct Node: ControlMessage {
         package var node: String
@@ -95,6 +105,9 @@ extension ClusterSummary {
                 dropped: Int(clamping: all.dropped),
                 relabelled: Int(clamping: all.relabelled), refused: Int(clamping: all.refused))
         }
+        let advice =
+            Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane)
+            ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member))
         self.init(
             runningNodes: isKnown ? status.nodes.filter(\.isAlive).map(\.member.name) : [plane.node.name],
             stoppedNodes: isKnown ? status.nodes.filter { !$0.isAlive }.map(\.member.name) : member.others.sorted(),
@@ -105,9 +118,7 @@ extension ClusterSummary {
             applied: Int(status.sequence),
             problem: status.problem,
             snapshots: snapshots, nodes: status.nodes.map { Self.node($0, logs[$0.member.name]) },
-            changes: MemberChange.all(member.plan),
-            advice: Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane)
-                ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member)))
+            changes: MemberChange.all(member.plan), advice: advice?.text, adviceParts: advice)
     }
 
     /// False until the node has received its cluster's state.
@@ -136,33 +147,33 @@ extension ClusterSummary {
             failure: node.failure, sessionLog: log, facts: node.measurement.map(FactsRecord.init))
     }
 
-    private static func advice(_ status: ClusterStatus, _ member: ClusterNode) -> String? {
+    private static func advice(_ status: ClusterStatus, _ member: ClusterNode) -> Advice? {
         if let exclusion = member.exclusion { return advice(exclusion) }
         guard !status.hasQuorum else { return adviceOnFaults(status) ?? adviceOnSessionLog(status) }
-        if case .elsewhere = status.missingLeader { return "Next: \(status.missingLeader.nextStep)" }
-        if let problem = status.problem { return "\(problem).\nNext: \(status.remedy ?? "read its log")" }
+        if case .elsewhere = status.missingLeader { return Advice(next: status.missingLeader.nextStep) }
+        if let problem = status.problem { return Advice(cause: "\(problem).", next: status.remedy ?? "read its log") }
         guard status.missingLeader == .majorityDown else {
-            return adviceOnFaults(status) ?? "Next: \(status.missingLeader.nextStep)"
+            return adviceOnFaults(status) ?? Advice(next: status.missingLeader.nextStep)
         }
         guard member.options.role == .core else {
-            return
-                "Next: start the cores that are down; if more than half of them are permanently lost, \(recover)"
+            return Advice(
+                next: "start the cores that are down; if more than half of them are permanently lost, \(recover)")
         }
-        return
-            "\(startOthers); only if they are permanently lost, \(recover)"
+        return Advice(next: "\(startOthers); only if they are permanently lost, \(recover)")
     }
 
     /// For each node with a fault, the worst one.
-    private static func adviceOnFaults(_ status: ClusterStatus) -> String? {
-        let lines = status.nodes.compactMap { node in
+    private static func adviceOnFaults(_ status: ClusterStatus) -> Advice? {
+        let faults = status.nodes.compactMap { node in
             node.measurement?.fitness.facts.verdict.faults.first.map {
-                "\(node.member.name): \($0.kind.summary).\nNext: \($0.kind.remedy)"
+                Advice(cause: "\(node.member.name): \($0.kind.summary).", next: $0.kind.remedy)
             }
         }
-        return lines.isEmpty ? nil : lines.joined(separator: "\n")
+        guard let last = faults.last else { return nil }
+        return Advice(cause: (faults.dropLast().map(\.text) + [last.cause]).joined(separator: "\n"), next: last.next)
     }
 
-    private static func adviceOnSessionLog(_ status: ClusterStatus) -> String? {
+    private static func adviceOnSessionLog(_ status: ClusterStatus) -> Advice? {
         let services = status.nodes.compactMap { $0.measurement?.fitness.facts.service }
         guard !services.isEmpty, services.allSatisfy({ $0 == .refusing }) else { return nil }
         let down = status.nodes.filter { $0.member.role == .core && !$0.isAlive }
@@ -170,49 +181,57 @@ extension ClusterSummary {
     }
 
     /// The session log has voters of its own, so it can lose its majority while the cluster's state keeps one.
-    package static func adviceOnSessionLog(downCores: [String]) -> String {
-        let problem = "The session log is unavailable, so persistent sessions and their messages are refused.\nNext: "
-        guard !downCores.isEmpty else { return problem + "check the disks of the core nodes, and read their logs" }
-        return problem
-            + "start \(downCores.joined(separator: ", ")); if that is impossible, \(recover)"
+    package static func adviceOnSessionLog(downCores: [String]) -> Advice {
+        Advice(
+            cause: "The session log is unavailable, so persistent sessions and their messages are refused.",
+            next: downCores.isEmpty
+                ? "check the disks of the core nodes, and read their logs"
+                : "start \(downCores.joined(separator: ", ")); if that is impossible, \(recover)")
     }
 
-    private static func adviceOnVersions(_ status: ClusterStatus) -> String? {
+    private static func adviceOnVersions(_ status: ClusterStatus) -> Advice? {
         guard !status.incompatible.isEmpty else { return nil }
-        return "Cannot connect to \(status.incompatible.joined(separator: ", ")): \(MeshRefusal.version.explanation).\n"
-            + "Next: \(MeshRefusal.version.remedy)"
+        let nodes = status.incompatible.joined(separator: ", ")
+        return Advice(
+            cause: "Cannot connect to \(nodes): \(MeshRefusal.version.explanation).", next: MeshRefusal.version.remedy)
     }
 
-    private static func adviceWhileDiscovering(_ plane: ControlPlane) -> String? {
+    private static func adviceWhileDiscovering(_ plane: ControlPlane) -> Advice? {
         guard plane.node.conditions.all.contains(.discovering) else { return nil }
         guard let discovery = plane.discovery, plane.cluster?.isPending == true else {
-            return "The node's data directory is new, but a cluster lists it as a member. It accepts no clients.\n"
-                + "Next: sluice ctl cluster join <Node>; or there: sluice ctl cluster force-leave \(plane.node.name)"
+            return Advice(
+                cause: "The node's data directory is new, but a cluster lists it as a member. It accepts no clients.",
+                next: "sluice ctl cluster join <Node>; or there: sluice ctl cluster force-leave \(plane.node.name)")
         }
-        return "The node accepts no clients until it is in a cluster. Discovery: \(discovery.lastResult)\n"
-            + "Next: start the other cores; to found the cluster with fewer, set cluster.expected_cores"
+        return Advice(
+            cause: "The node accepts no clients until it is in a cluster. Discovery: \(discovery.lastResult)",
+            next: "start the other cores; to found the cluster with fewer, set cluster.expected_cores")
     }
 
-    private static func adviceWithoutState(_ member: ClusterNode) -> String {
+    private static func adviceWithoutState(_ member: ClusterNode) -> Advice {
         if let seed = member.identity.joining.first {
-            return "The node is joining the cluster at \(seed) and is waiting for confirmation.\n"
-                + "Next: check that a core there is reachable; sluice ctl cluster leave abandons the join"
+            return Advice(
+                cause: "The node is joining the cluster at \(seed) and is waiting for confirmation.",
+                next: "check that a core there is reachable; sluice ctl cluster leave abandons the join")
         }
         if let exclusion = member.exclusion { return advice(exclusion) }
-        guard member.hasOthers else { return "The node is not in a cluster.\nNext: sluice ctl cluster join <Node>" }
+        guard member.hasOthers else { return Advice(cause: "The node is not in a cluster.", next: join) }
         let others = member.others.sorted().joined(separator: ", ")
-        return
-            "The node is in a cluster with \(others), and needs a majority of the cores to receive the cluster's state.\n\(startOthers)"
+        return Advice(
+            cause: "The node is in a cluster with \(others), and needs a majority of the cores to receive the "
+                + "cluster's state.", next: startOthers)
     }
 
-    private static func advice(_ exclusion: MeshRefusal) -> String {
-        "The other nodes refuse this node: \(exclusion.explanation).\nNext: sluice ctl cluster join <Node>"
+    private static func advice(_ exclusion: MeshRefusal) -> Advice {
+        Advice(cause: "The other nodes refuse this node: \(exclusion.explanation).", next: join)
     }
+
+    private static let join = "sluice ctl cluster join <Node>"
 
     private static let recover =
         "recover the cluster, which can lose acknowledged messages: stop the surviving core nodes, "
         + "and run sluice ctl cluster recover --inspect on each to find the one to keep"
 
     private static let startOthers =
-        "Next: start the nodes that are down; if one has a new address: sluice ctl cluster join <Address>"
+        "start the nodes that are down; if one has a new address: sluice ctl cluster join <Address>"
 }

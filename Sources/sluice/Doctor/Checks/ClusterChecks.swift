@@ -7,6 +7,7 @@ import Mesh
 enum ClusterChecks {
     /// Milliseconds. The nodes call a clock wrong only at 15 s.
     private static let maxSkew = 2000
+    private static let status = "sluice ctl cluster status"
     private static let linkFaults: Set<Fault.Kind> = [.unlinked, .cutOff, .stale, .isolated]
     private static let ofUnfitNode = ["node_unfit", "node_not_ready", "cluster_advice"]
 
@@ -23,14 +24,20 @@ enum ClusterChecks {
         return findings + versions(evidence)
     }
 
+    /// The advice of a node of version 0.4 is one text, which includes its next step.
+    private static func advice(of cluster: ClusterSummary) -> (cause: String, next: String)? {
+        guard let cause = cluster.adviceParts?.cause ?? cluster.advice else { return nil }
+        return (cause.replacing("\n", with: " "), cluster.adviceParts?.next ?? status)
+    }
+
     private static func quorum(_ cluster: ClusterSummary) -> Finding? {
         guard cluster.hasState, cluster.quorum == false else { return nil }
-        let (cause, next) = (cluster.advice ?? "").splitAtNextStep
+        let (cause, next) = advice(of: cluster) ?? ("", status)
         return Finding(
             .problem, .nodes, "cluster_no_quorum",
             "This node sees no quorum of core nodes, so changes and persistent sessions are refused."
-                + (cause.isEmpty ? "" : " " + cause.replacing("\n", with: " ")),
-            next: next ?? "sluice ctl cluster status"
+                + (cause.isEmpty ? "" : " " + cause),
+            next: next
         ).explaining([
             "cluster_advice", "sessions_unavailable", "rows_not_replicated", "rule_state_unavailable",
             "state_unavailable", "backlog_unknown",
@@ -100,8 +107,7 @@ enum ClusterChecks {
 
     private static func readiness(_ node: String, _ activity: DoctorFacts.Activity, _ evidence: Evidence) -> Finding? {
         let state = NodeState(rawValue: activity.state)
-        let advice = node == evidence.localNode ? evidence.cluster?.advice?.splitAtNextStep.next : nil
-        let status = "sluice ctl cluster status"
+        let advice = node == evidence.localNode ? evidence.cluster?.adviceParts?.next : nil
         switch state {
         case .serving: return nil
         case .noQuorum:
@@ -153,12 +159,12 @@ enum ClusterChecks {
                     next: "Stop no other core node until it does: sluice ctl cluster status"))
         }
         // Whatever the node advises that no other finding has said.
-        if let (cause, next) = cluster.advice?.splitAtNextStep {
+        if let (cause, next) = advice(of: cluster) {
             findings.append(
                 Finding(
                     .problem, .nodes, "cluster_advice",
-                    cause.isEmpty ? "The cluster needs attention" : cause.replacing("\n", with: " "),
-                    next: next ?? "sluice ctl cluster status"))
+                    cause.isEmpty ? "The cluster needs attention" : cause,
+                    next: next))
         }
         return findings
     }
