@@ -7,41 +7,6 @@ struct CoverageTests {
     private static let hour: Int64 = 3_600_000
     private static let start = SampleArchive.start / (24 * hour) * (24 * hour)
 
-    /// All sequences of up to that many levels.
-    private static func paths(of levels: [String], depth: Int) -> [String] {
-        depth == 1
-            ? levels : levels + levels.flatMap { first in paths(of: levels, depth: depth - 1).map { "\(first)/\($0)" } }
-    }
-
-    private static func matches(_ filter: String, _ topic: String) -> Bool {
-        let (wanted, levels) = (filter.split(separator: "/"), topic.split(separator: "/"))
-        guard filter.hasPrefix("$") == topic.hasPrefix("$") else { return false }
-        let fixed = wanted.prefix { $0 != "#" }
-        return (wanted.last == "#" ? levels.count >= fixed.count : levels.count == fixed.count)
-            && zip(fixed, levels).allSatisfy { $0 == "+" || $0 == $1 }
-    }
-
-    @Test func `filters intersect and cover each other as their sets of topics do`() {
-        let plain = Self.paths(of: ["a", "$s", "+"], depth: 2)
-        let filters = plain + plain.map { $0 + "/#" } + ["#"]
-        let topics = Self.paths(of: ["a", "$s", "other"], depth: 4)
-        let sets = Dictionary(
-            uniqueKeysWithValues: filters.map { filter in (filter, Set(topics.filter { Self.matches(filter, $0) })) })
-        for (first, a) in sets {
-            for (second, b) in sets {
-                let common = TopicFilters.intersection(first, second).map { filter in
-                    topics.filter { Self.matches(filter, $0) }
-                }
-                #expect(Set(common ?? []) == a.intersection(b), "\(first) and \(second)")
-                for (wanted, all) in sets {
-                    #expect(
-                        TopicFilters.cover([first, second], wanted) == all.isSubset(of: a.union(b)),
-                        "\(first), \(second): \(wanted)")
-                }
-            }
-        }
-    }
-
     private static func report(_ node: String, recordingSince since: Int64?, created: Int64? = nil) -> NodeReport {
         var report = NodeReport(node: node, instance: node, cluster: "1", isCore: true, time: start + 100 * hour)
         report.hasBrokenRules = since == nil

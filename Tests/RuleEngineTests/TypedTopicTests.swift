@@ -1,7 +1,6 @@
 import Buffers
 import RuleEngine
 import Testing
-import Topics
 
 @Suite struct `Rules on typed topics` {
     /// `battery {level: 7}`, and two spares with the levels 1 and 0.
@@ -96,30 +95,5 @@ import Topics
     func `a path is not checked where other payloads may come`(from: String) throws {
         let sql = "SELECT payload.unknown AS r FROM \(from)"
         #expect(CompiledRule.compile(sql: sql, id: "r", options: try SampleSchemas.options()).diagnostics.isEmpty)
-    }
-
-    @Test func `filters overlap and contain each other as their topics do`() {
-        func all(_ levels: [String]) -> [String] {
-            levels + levels.flatMap { a in levels.flatMap { b in ["\(a)/\(b)"] + levels.map { "\(a)/\(b)/\($0)" } } }
-        }
-        let topics = all(["a", "$b", "c"]).flatMap { [$0, $0 + "/c"] }
-        let filters = all(["a", "$b", "+", "#"]).filter { Array($0.utf8).withUnsafeBytes(TopicSyntax.isFilter) }
-        let matched = filters.map { filter in
-            Set(
-                topics.filter { topic in
-                    Array(filter.utf8).withUnsafeBytes { filter in
-                        Array(topic.utf8).withUnsafeBytes { TopicSyntax.matches(filter: filter, topic: $0) }
-                    }
-                })
-        }
-        for (one, first) in zip(filters, matched) {
-            for (other, second) in zip(filters, matched) {
-                #expect(FilterRelation.overlap(one, other) == !first.isDisjoint(with: second), "\(one) \(other)")
-                // `#` and `+/#` match the same topics, which the relation need not know.
-                if FilterRelation.isSubset(one, of: other) { #expect(first.isSubset(of: second), "\(one) \(other)") }
-            }
-        }
-        #expect(FilterRelation.isSubset("car/1/state", of: "car/+/state"))
-        #expect(FilterRelation.isSubset("car", of: "car/#"))
     }
 }

@@ -1,40 +1,59 @@
-/// How the topics of two valid filters relate.
+/// Compares valid topic filters as sets of topics. A wildcard at the first level matches no topic that begins with `$`.
+/// [MQTT-4.7.2-1]
 package enum FilterRelation {
+    private typealias Level = ArraySlice<UInt8>
+
+    private static let singleLevel = Level("+".utf8)
+    private static let multiLevel = Level("#".utf8)
+
     /// Whether some topic matches both.
-    package static func overlap(_ first: String, _ second: String) -> Bool {
-        let one = levels(first)
-        let other = levels(second)
-        guard !excludes(one[0], other[0]), !excludes(other[0], one[0]) else { return false }
-        for (a, b) in zip(one, other) {
-            if a == multiLevel || b == multiLevel { return true }
-            guard a == singleLevel || b == singleLevel || a == b else { return false }
-        }
-        let rest = one.count > other.count ? one[other.count...] : other[one.count...]
-        return rest.isEmpty || rest.first == multiLevel
-    }
+    package static func overlap(_ first: String, _ second: String) -> Bool { intersection(first, second) != nil }
 
-    /// Whether every topic of `filter` matches `wider` too.
+    /// Whether each topic of `filter` matches `wider` too. Unlike ``cover(_:_:)``, it does not count `#` as a subset of
+    /// `+/#`.
     package static func isSubset(_ filter: String, of wider: String) -> Bool {
-        let inner = levels(filter)
-        let outer = levels(wider)
-        guard !excludes(outer[0], inner[0]) else { return false }
-        for (position, level) in outer.enumerated() {
-            if level == multiLevel { return true }
-            guard position < inner.count, inner[position] != multiLevel else { return false }
-            guard level == singleLevel || level == inner[position] else { return false }
+        filter == "#" ? wider == "#" : cover([wider], filter)
+    }
+
+    /// The filter of the topics that both match; nil if there are none.
+    package static func intersection(_ first: String, _ second: String) -> String? {
+        let (a, b) = (levels(first), levels(second))
+        guard isReserved(a) == isReserved(b) else { return nil }
+        var common: [Level] = []
+        for index in 0..<max(a.count, b.count) {
+            let (left, right) = (a.dropFirst(index).first, b.dropFirst(index).first)
+            if left == multiLevel || right == multiLevel {
+                common += (left == multiLevel ? b : a).dropFirst(index)
+                break
+            }
+            guard let left, let right, left == right || left == singleLevel || right == singleLevel else { return nil }
+            common.append(left == singleLevel ? right : left)
         }
-        return inner.count == outer.count
+        return String(decoding: Array(common.joined(separator: "/".utf8)), as: UTF8.self)
     }
 
-    private static let singleLevel = Array("+".utf8)
-    private static let multiLevel = Array("#".utf8)
-
-    private static func levels(_ filter: String) -> [[UInt8]] {
-        filter.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map(Array.init)
+    /// Whether each topic of `wanted` matches one of the filters.
+    package static func cover(_ filters: [String], _ wanted: String) -> Bool {
+        let wanted = levels(wanted)
+        var candidates = filters.map(levels).filter { isReserved($0) == isReserved(wanted) }
+        var index = 0
+        while !candidates.isEmpty {
+            if candidates.contains(where: { $0.count == index + 1 && $0[index] == multiLevel }) { return true }
+            let endsHere = candidates.contains { $0.count == index }
+            guard let level = wanted.dropFirst(index).first ?? (wanted.last == multiLevel ? multiLevel : nil) else {
+                return endsHere
+            }
+            // `a/#` stands for `a` and `a/+/#`.
+            guard level != multiLevel || index == 0 || endsHere else { return false }
+            candidates.removeAll { $0.count == index || $0[index] != singleLevel && $0[index] != level }
+            index += 1
+        }
+        return false
     }
 
-    /// A leading wildcard does not match a topic that begins with `$`.
-    private static func excludes(_ level: [UInt8], _ other: [UInt8]) -> Bool {
-        (level == singleLevel || level == multiLevel) && other.first == UInt8(ascii: "$")
+    private static func levels(_ filter: String) -> [Level] {
+        Array(filter.utf8).split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
     }
+
+    private static func isReserved(_ levels: [Level]) -> Bool { levels[0].first == UInt8(ascii: "$") }
 }

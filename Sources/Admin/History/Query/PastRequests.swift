@@ -5,6 +5,7 @@ import Dispatcher
 import RuleEngine
 import RuleSets
 import Sinks
+import Topics
 
 /// Searches the archives' trace records for the final outcomes of an action's rows. [ADR-0038]
 package enum PastRequests {
@@ -141,8 +142,8 @@ package enum PastRequests {
         let archived = plane.rules.active.sinkDescriptions
             .filter { $0.type == ArchiveSink.typeName && $0.isEnabled && !$0.isInDisabledRule }
             .flatMap(\.topics).filter { !$0.hasPrefix("$events/") }
-        let lacking = sink.topics.filter { !TopicFilters.cover(archived, $0) }
-        let common = Set(sink.topics.flatMap { topic in archived.compactMap { TopicFilters.intersection($0, topic) } })
+        let lacking = sink.topics.filter { !FilterRelation.cover(archived, $0) }
+        let common = Set(sink.topics.flatMap { topic in archived.compactMap { FilterRelation.intersection($0, topic) } })
         let sources = common.filter { $0.hasPrefix(RuleTopic.sourcePrefix) }
         // The topics of a statement with variables are not known.
         let isNone = archived.isEmpty || common.isEmpty && !sink.topics.isEmpty

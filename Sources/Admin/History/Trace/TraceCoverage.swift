@@ -1,5 +1,6 @@
 import Archive
 import Control
+import Topics
 
 /// What the archives were recording at the time of a traced message. [ADR-0052]
 struct TraceCoverage {
@@ -54,7 +55,7 @@ struct TraceCoverage {
         guard !check.isKnown else { return !check.gaps.contains { Self.unconfigured.contains($0.cause) } }
         // For a message from an earlier version, the present is the best guess.
         return coverage.recordings(of: nil).filter { $0.state == .recording }.flatMap(\.events).contains {
-            $0.event == event && TopicFilters.cover($0.topics ?? [topic], topic)
+            $0.event == event && FilterRelation.cover($0.topics ?? [topic], topic)
         }
     }
 

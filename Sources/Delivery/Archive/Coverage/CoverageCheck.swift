@@ -1,3 +1,5 @@
+import Topics
+
 /// Compares what a search asks for with what the nodes have recorded. It does no I/O. Times are milliseconds since 1970.
 ///
 /// Each node's time is cut wherever one of its archives changes. In each slice, a row is covered if an archive without a
@@ -201,7 +203,7 @@ package struct CoverageCheck {
         for finding in findings
         where finding.isHint && finding.gap.cause == .topicNotRecorded && finding.gap.topic == nil {
             guard finding.gap.event == RecordedEvent.publish,
-                !topics.allSatisfy({ TopicFilters.cover(finding.gap.recorded ?? [], $0) })
+                !topics.allSatisfy({ FilterRelation.cover(finding.gap.recorded ?? [], $0) })
             else { continue }
             findings.remove(finding)
             findings.insert(Finding(gap: finding.gap, isHint: false))

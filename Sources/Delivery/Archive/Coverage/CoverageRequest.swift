@@ -1,3 +1,5 @@
+import Topics
+
 /// What a search asks of the archives' coverage.
 package struct CoverageRequest {
     private let filter: ArchiveFilter
@@ -26,7 +28,7 @@ package struct CoverageRequest {
         let topic = filter.topic
         if let sources = filter.sources {
             let filters = sources.filters.compactMap { filter in
-                topic == nil ? filter : topic.flatMap { TopicFilters.intersection(filter, $0) }
+                topic == nil ? filter : topic.flatMap { FilterRelation.intersection(filter, $0) }
             }
             return filters.map { .init(event: RecordedEvent.publish, topic: $0) }
                 + sources.events.map { .init(event: $0, topic: nil) }

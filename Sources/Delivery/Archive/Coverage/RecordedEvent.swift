@@ -1,3 +1,5 @@
+import Topics
+
 /// The rows of one event that an archive records, or that a search asks for.
 package struct RecordedEvent: Sendable, Hashable, Codable {
     package static let publish = "message.publish"
@@ -24,7 +26,7 @@ package struct RecordedEvent: Sendable, Hashable, Codable {
     func limited(toEvent event: String?, topic: String?) -> RecordedEvent? {
         guard event ?? self.event == self.event else { return nil }
         guard let topic else { return self }
-        let common = topics?.compactMap { TopicFilters.intersection($0, topic) } ?? [topic]
+        let common = topics?.compactMap { FilterRelation.intersection($0, topic) } ?? [topic]
         return common.isEmpty ? nil : RecordedEvent(self.event, topics: common, condition: condition)
     }
 
@@ -35,6 +37,6 @@ package struct RecordedEvent: Sendable, Hashable, Codable {
         }
         guard !sufficient.contains(where: { $0.topics == nil }) else { return true }
         let filters = sufficient.flatMap { $0.topics ?? [] }
-        return (topics ?? ["#"]).allSatisfy { TopicFilters.cover(filters, $0) }
+        return (topics ?? ["#"]).allSatisfy { FilterRelation.cover(filters, $0) }
     }
 }
