@@ -105,7 +105,8 @@ let admin = [
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", log,
+            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "Topics",
+            log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -331,7 +332,7 @@ let testsAndBenchmarks = [
     tests("CryptographyTests", ["Cryptography"]),
     tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),
     tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
-    tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "Topics", "CZlib"]),
+    tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "CZlib"]),
     tests(
         "RuleFilesTests",
         [

@@ -143,7 +143,8 @@ package enum PastRequests {
             .filter { $0.type == ArchiveSink.typeName && $0.isEnabled && !$0.isInDisabledRule }
             .flatMap(\.topics).filter { !$0.hasPrefix("$events/") }
         let lacking = sink.topics.filter { !FilterRelation.cover(archived, $0) }
-        let common = Set(sink.topics.flatMap { topic in archived.compactMap { FilterRelation.intersection($0, topic) } })
+        let common = Set(
+            sink.topics.flatMap { topic in archived.compactMap { FilterRelation.intersection($0, topic) } })
         let sources = common.filter { $0.hasPrefix(RuleTopic.sourcePrefix) }
         // The topics of a statement with variables are not known.
         let isNone = archived.isEmpty || common.isEmpty && !sink.topics.isEmpty

@@ -67,10 +67,10 @@ package struct CopyChunk: Sendable {
 extension CopyChunk {
     package init?(decoding bytes: [UInt8]) {
         let (code, numbers, nameEnd) = bytes.withUnsafeBytes { bytes in
-            var fields = FieldReader(bytes)
+            var fields = StoredReader(bytes)
             return (
-                fields.next(UInt8.self), (0..<3).map { _ in Int(fields.next(Int64.self)) },
-                Self.headerBytes + Int(fields.next(UInt16.self))
+                fields.byte(), (0..<3).map { _ in Int(fields.bigEndian(Int64.self)) },
+                Self.headerBytes + Int(fields.bigEndian(UInt16.self))
             )
         }
         guard let kind = Kind(rawValue: code), nameEnd <= bytes.count, (0...max(0, numbers[1])).contains(numbers[0]),

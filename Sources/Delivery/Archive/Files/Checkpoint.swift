@@ -41,15 +41,15 @@ struct Checkpoint {
         var newest: Checkpoint?
         for slot in 0..<2 {
             try file.read(slotSize, at: slot * slotSize, into: buffer)
-            var (fields, checkpoint) = (FieldReader(buffer.bytes), Checkpoint())
-            let (sum, count) = (fields.next(UInt32.self), fields.size())
+            var (fields, checkpoint) = (StoredReader(buffer.bytes), Checkpoint())
+            let (sum, count) = (fields.bigEndian(UInt32.self), fields.size())
             guard count <= maxProducers, buffer.count == slotSize,
                 sum == checksum(Bytes(rebasing: buffer.bytes[4..<28 + 16 * count]))
             else { continue }
-            (checkpoint.sequence, checkpoint.fileNumber) = (fields.next(UInt64.self), fields.size())
-            checkpoint.fileSize = Int(clamping: fields.next(UInt64.self))
+            (checkpoint.sequence, checkpoint.fileNumber) = (fields.bigEndian(UInt64.self), fields.size())
+            checkpoint.fileSize = Int(clamping: fields.bigEndian(UInt64.self))
             checkpoint.lastRows = (0..<count).map { _ in
-                .init(producer: fields.next(UInt64.self), number: fields.next(UInt64.self))
+                .init(producer: fields.bigEndian(UInt64.self), number: fields.bigEndian(UInt64.self))
             }
             if checkpoint.sequence > newest?.sequence ?? 0 { newest = checkpoint }
         }

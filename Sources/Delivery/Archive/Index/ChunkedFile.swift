@@ -36,11 +36,11 @@ enum ChunkedFile {
 
     /// Nil unless the bytes are a trailer.
     static func length(inTrailer bytes: Bytes) -> Int? {
-        var fields = FieldReader(bytes)
-        guard bytes.count == trailerBytes, fields.next(UInt32.self) == magic.byteSwapped else { return nil }
+        var fields = StoredReader(bytes)
+        guard bytes.count == trailerBytes, fields.bigEndian(UInt32.self) == magic.byteSwapped else { return nil }
         _ = fields.size()
-        let length = fields.next(Int64.self)
-        return fields.next(UInt32.self) == checksum(Bytes(rebasing: bytes[8..<16])) ? Int(length) : nil
+        let length = fields.bigEndian(Int64.self)
+        return fields.bigEndian(UInt32.self) == checksum(Bytes(rebasing: bytes[8..<16])) ? Int(length) : nil
     }
 
     /// The ends of all chunks, also after damage.

@@ -32,23 +32,23 @@ enum FileCounts {
     static func forEachGroup(of column: Column, in stored: Bytes, _ body: (Group) -> Void) -> Bool {
         let content = OutputBuffer()
         defer { withExtendedLifetime(content) {} }
-        var header = FieldReader(stored)
+        var header = StoredReader(stored)
         // The rows themselves give the same answer.
-        guard header.next(UInt32.self) == magic.byteSwapped,
+        guard header.bigEndian(UInt32.self) == magic.byteSwapped,
             (try? ZstdDecompressor().expand(Bytes(rebasing: stored.dropFirst(8)), into: content)) != nil
         else { return false }
-        var fields = FieldReader(content.bytes)
-        let events = (0..<fields.next(UInt8.self)).map { _ in fields.bytes(fields.size()) }
-        while fields.remaining > 0 {
-            let isWanted = fields.next(UInt8.self) == column.rawValue
-            var table = FieldReader(fields.bytes(fields.size()))
-            guard isWanted, !fields.isOverrun else { continue }
-            while table.remaining > 0 {
+        var fields = StoredReader(content.bytes)
+        let events = (0..<fields.byte()).map { _ in fields.take(fields.size()) }
+        while !fields.isAtEnd {
+            let isWanted = fields.byte() == column.rawValue
+            var table = StoredReader(fields.take(fields.size()))
+            guard isWanted, !fields.hasFailed else { continue }
+            while !table.isAtEnd {
                 let start = Int64(table.size()) * column.periodMilliseconds
-                let event = Int(table.next(UInt8.self))
+                let event = Int(table.byte())
                 let rows = table.size()
                 let bytes = table.size()
-                let value = table.bytes(table.size())
+                let value = table.take(table.size())
                 guard event < events.count else { continue }
                 body(
                     Group(

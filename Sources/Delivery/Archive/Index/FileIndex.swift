@@ -47,13 +47,15 @@ struct FileIndex {
             let (fileSize, buffer) = (try file.size(), OutputBuffer())
             defer { withExtendedLifetime(buffer) {} }
             try file.read(Self.size, at: max(0, fileSize - Self.size), into: buffer)
-            var fields = FieldReader(buffer.bytes)
-            (rows, earliest, latest) = (fields.next(Int64.self), fields.next(Int64.self), fields.next(Int64.self))
+            var fields = StoredReader(buffer.bytes)
+            (rows, earliest, latest) = (
+                fields.bigEndian(Int64.self), fields.bigEndian(Int64.self), fields.bigEndian(Int64.self)
+            )
             (tableBytes, filterBytes) = (fields.size() * entrySize, fields.size())
-            (tableChecksum, filterChecksum) = (fields.next(UInt32.self), fields.next(UInt32.self))
+            (tableChecksum, filterChecksum) = (fields.bigEndian(UInt32.self), fields.bigEndian(UInt32.self))
             dataBytes = fileSize - Self.size - tableBytes - filterBytes - 8
-            guard fields.next(UInt32.self) == version,
-                fields.next(UInt32.self) == checksum(Bytes(rebasing: buffer.bytes.dropLast(4))), dataBytes >= 0
+            guard fields.bigEndian(UInt32.self) == version,
+                fields.bigEndian(UInt32.self) == checksum(Bytes(rebasing: buffer.bytes.dropLast(4))), dataBytes >= 0
             else { return nil }
         }
     }
@@ -122,12 +124,12 @@ struct FileIndex {
         defer { withExtendedLifetime(buffer) {} }
         try file.read(footer.tableBytes, at: footer.dataBytes + 8 + footer.filterBytes, into: buffer)
         guard checksum(buffer.bytes) == footer.tableChecksum else { return nil }
-        var (fields, filterEnd) = (FieldReader(buffer.bytes), 0)
+        var (fields, filterEnd) = (StoredReader(buffer.bytes), 0)
         for _ in 0..<buffer.count / entrySize {
             var frame = index.nextFrame
             (frame.size, frame.rows) = (fields.size(), fields.size())
             frame.filter = filterEnd..<filterEnd + fields.size()
-            (frame.earliest, frame.latest) = (fields.next(Int64.self), fields.next(Int64.self))
+            (frame.earliest, frame.latest) = (fields.bigEndian(Int64.self), fields.bigEndian(Int64.self))
             filterEnd = frame.filter.upperBound
             index.frames.append(frame)
         }

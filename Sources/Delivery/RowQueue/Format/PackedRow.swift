@@ -74,11 +74,11 @@ package struct PackedRow {
     package static func unpack(_ bytes: Bytes) -> (row: PackedRow, rest: Bytes)? {
         var fields = StoredReader(bytes)
         @inline(__always)
-        func number() -> UInt64 { fields.integer(UInt64.self).byteSwapped }
+        func number() -> UInt64 { fields.bigEndian(UInt64.self) }
         @inline(__always)
         func text() -> Bytes {
             let length = fields.byte()
-            return fields.take(length == 0xFF ? Int(fields.integer(UInt32.self).byteSwapped) : Int(length))
+            return fields.take(length == 0xFF ? Int(fields.bigEndian(UInt32.self)) : Int(length))
         }
         let flags = fields.byte()
         guard flags & 0xF0 == 0x80 else { return nil }
