@@ -132,7 +132,7 @@ package struct MessageInjector: Sendable {
         guard let first = batch.first else { return finish([]) }
         let deadline = shard.context.now + maxWait
         shard.admission.request(until: deadline, { test(first.draft, publisher, on: shard).obstacle }) { isAdmitted in
-            guard isAdmitted, !shard.context.isDraining, shard.persistence?.acceptsClients ?? true else {
+            guard isAdmitted, !shard.context.isDraining, shard.storage?.acceptsClients ?? true else {
                 return finish([])
             }
             shard.pipeline.publishEvents()
@@ -151,8 +151,8 @@ package struct MessageInjector: Sendable {
                 bytes = 0
             }
             let isAwaited = effects.contains(.queued) || batch.prefix(outcomes.count).contains { $0.draft.qos > 0 }
-            guard let persistence = shard.persistence, isAwaited else { return finish(outcomes) }
-            persistence.whenCommitted(effects) { [outcomes] isStored in
+            guard let commits = shard.commits, isAwaited else { return finish(outcomes) }
+            commits.whenCommitted(effects) { [outcomes] isStored in
                 finish(isStored ? outcomes : outcomes.map { _ in notStored })
             }
         }
@@ -186,7 +186,7 @@ package struct MessageInjector: Sendable {
         let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
         let congestion = shard.context.congestion
         if draft.qos > 0, congestion.mayRefuseMessages,
-            shard.persistence?.refuses(
+            shard.storage?.refuses(
                 on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty,
                 beginsFlow: false) == true
         {

@@ -217,8 +217,8 @@ package struct MessageReplayer: Sendable {
             shard.rules.pending.awaitCommit(replicated: receipt.sinks.contains(where: \.requiresReplication))
             shard.rules.handOver()
             guard !derived.storage.contains(.refused) else { return finish(nil) }
-            guard let persistence = shard.persistence else { return finish(receipt) }
-            persistence.whenCommitted(derived.storage) { [receipt] in finish($0 ? receipt : nil) }
+            guard let commits = shard.commits else { return finish(receipt) }
+            commits.whenCommitted(derived.storage) { [receipt] in finish($0 ? receipt : nil) }
         }
         guard let receipt = try? call.waitForCommit() else { throw .notCommitted }
         return receipt

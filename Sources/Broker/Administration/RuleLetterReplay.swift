@@ -127,8 +127,8 @@ package struct RuleLetterReplay {
         stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.handOver()
         guard !derived.storage.contains(.refused) else { return finish(.unknown) }
-        guard let persistence = shard.persistence else { return finish(.committed(outcomes)) }
-        persistence.whenCommitted(derived.storage) { [outcomes] in finish($0 ? .committed(outcomes) : .unknown) }
+        guard let commits = shard.commits else { return finish(.committed(outcomes)) }
+        commits.whenCommitted(derived.storage) { [outcomes] in finish($0 ? .committed(outcomes) : .unknown) }
     }
 
     private mutating func skip(_ count: Int, _ reason: String) -> Int {

@@ -6,13 +6,20 @@ final class AcknowledgementHandler {
     private let context: ShardContext
     private let delivery: Delivery
     private let rules: RuleEvents
-    private let persistence: (any SessionPersistence)?
+    private let recorder: (any AcknowledgementRecording)?
+    private let inboundFlows: (any InboundFlowRecording)?
+    private let commits: (any CommitOrdering)?
 
-    init(delivery: Delivery, rules: RuleEvents, persistence: (any SessionPersistence)?, context: ShardContext) {
+    init(
+        delivery: Delivery, rules: RuleEvents, recorder: (any AcknowledgementRecording)?,
+        inboundFlows: (any InboundFlowRecording)?, commits: (any CommitOrdering)?, context: ShardContext
+    ) {
         self.context = context
         self.delivery = delivery
         self.rules = rules
-        self.persistence = persistence
+        self.recorder = recorder
+        self.inboundFlows = inboundFlows
+        self.commits = commits
     }
 
     @inline(__always)
@@ -32,7 +39,7 @@ final class AcknowledgementHandler {
             guard let entry = session.inflight.finish(ack.packetIdentifier, phase: .published, qos: 1) else {
                 return handleUnmatchedPuback(ack, session, writer)
             }
-            if session.isPersistent { persistence?.acknowledged(position: entry.position, of: session) }
+            if session.isPersistent { recorder?.acknowledged(position: entry.position, of: session) }
             countAcknowledged(entry, ack, session)
             delivery.sendQueued(of: session)
         case .pubrec: return handlePubrec(ack, session, writer)
@@ -41,7 +48,7 @@ final class AcknowledgementHandler {
             guard session.inflight.finish(ack.packetIdentifier, phase: .released, qos: 2) != nil else {
                 return toleratesUnmatched(ack, .pubcomp, session, writer)
             }
-            if session.isPersistent { persistence?.completed(ack.packetIdentifier, of: session) }
+            if session.isPersistent { recorder?.completed(ack.packetIdentifier, of: session) }
             delivery.sendQueued(of: session)
         }
         return true
@@ -50,22 +57,22 @@ final class AcknowledgementHandler {
     /// The client may acknowledge a message of an earlier connection before it is resent.
     @inline(never)
     private func handleUnmatchedPuback(_ ack: AckView, _ session: Session, _ writer: PacketWriter) -> Bool {
-        guard session.isPersistent, let position = persistence?.takeUnsent(ack.packetIdentifier, qos: 1, of: session)
+        guard session.isPersistent, let position = recorder?.takeUnsent(ack.packetIdentifier, qos: 1, of: session)
         else { return toleratesUnmatched(ack, .puback, session, writer) }
-        persistence?.acknowledged(position: position, of: session)
+        recorder?.acknowledged(position: position, of: session)
         return true
     }
 
     /// [MQTT-4.3.3-4] [MQTT-4.4.0-2] [MQTT-4.3.3-6] [MQTT-4.8.2-6] [MQTT3-4.3.3-1]
     private func handlePubrec(_ ack: AckView, _ session: Session, _ writer: PacketWriter) -> Bool {
         let identifier = ack.packetIdentifier
-        if session.isPersistent, let position = persistence?.takeUnsent(identifier, qos: 2, of: session) {
+        if session.isPersistent, let position = recorder?.takeUnsent(identifier, qos: 2, of: session) {
             handleUnsentPubrec(ack, position: position, session, writer)
             return true
         }
         if ack.reasonCode.isError {
             if let refused = session.inflight.finish(identifier, phase: .published, qos: 2), session.isPersistent {
-                persistence?.acknowledged(position: refused.position, of: session)
+                recorder?.acknowledged(position: refused.position, of: session)
             }
             delivery.sendQueued(of: session)
             return true
@@ -85,7 +92,7 @@ final class AcknowledgementHandler {
     @inline(never)
     private func handleUnsentPubrec(_ ack: AckView, position: UInt64, _ session: Session, _ writer: PacketWriter) {
         guard !ack.reasonCode.isError else {
-            persistence?.acknowledged(position: position, of: session)
+            recorder?.acknowledged(position: position, of: session)
             return
         }
         session.inflight.add(
@@ -96,8 +103,8 @@ final class AcknowledgementHandler {
     }
 
     private func persistRelease(_ identifier: UInt16, position: UInt64, _ session: Session, _ writer: PacketWriter) {
-        persistence?.received(identifier, position: position, of: session)
-        persistence?.hold(writer)
+        recorder?.received(identifier, position: position, of: session)
+        commits?.hold(writer)
     }
 
     /// [MQTT-4.3.3-11] [MQTT-4.3.3-12]
@@ -105,8 +112,8 @@ final class AcknowledgementHandler {
         let isKnown = session.awaitingRelease.remove(ack.packetIdentifier)
         if isKnown, session.isPersistent {
             // PUBCOMP frees the identifier, so it waits until the end of the flow is in the WAL.
-            persistence?.endInboundFlow(ack.packetIdentifier, of: session)
-            persistence?.hold(writer)
+            inboundFlows?.endInboundFlow(ack.packetIdentifier, of: session)
+            commits?.hold(writer)
         }
         if !isKnown { context.counters.unmatched(.pubrel) }
         let reason: ReasonCode = isKnown || writer.version != .v5 ? .success : .packetIdentifierNotFound

@@ -8,18 +8,19 @@ final class AcknowledgementTimers {
     private let context: ShardContext
     private let connections: ConnectionTable
     private let delivery: Delivery
-    private let persistence: (any SessionPersistence)?
+    private let inboundFlows: (any InboundFlowRecording)?
     /// Monotonic milliseconds.
     private var nextRetry: Int64 = 0
     private var nextReleaseCheck: Int64 = 0
 
     init(
-        connections: ConnectionTable, delivery: Delivery, persistence: (any SessionPersistence)?, context: ShardContext
+        connections: ConnectionTable, delivery: Delivery, inboundFlows: (any InboundFlowRecording)?,
+        context: ShardContext
     ) {
         self.context = context
         self.connections = connections
         self.delivery = delivery
-        self.persistence = persistence
+        self.inboundFlows = inboundFlows
     }
 
     func timerTick() {
@@ -64,7 +65,7 @@ final class AcknowledgementTimers {
     private func expireFlows(of session: Session, until time: Int64) {
         guard session.awaitingRelease.count > 0 else { return }
         let expired = session.awaitingRelease.removeAll(before: time)
-        if session.isPersistent { for identifier in expired { persistence?.endInboundFlow(identifier, of: session) } }
+        if session.isPersistent { for identifier in expired { inboundFlows?.endInboundFlow(identifier, of: session) } }
         context.counters.droppedAwaitingRelease.add(expired.count)
         session.statistics.releaseTimeouts += expired.count
     }

@@ -24,13 +24,15 @@ final class Admission {
     private let rules: RuleStage
     private let ruleEvents: ClientRuleEvents
     private let systemEvents: ClientSystemEvents
-    private let persistence: (any SessionPersistence)?
+    private let records: (any SessionRecording)?
+    private let commits: (any CommitOrdering)?
 
     init(
         refusals: LoginRefusals, router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher,
         retained: RetainedPublisher, review: AccessReview, resumes: ResumeReview, delivery: Delivery,
         subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
-        systemEvents: ClientSystemEvents, persistence: (any SessionPersistence)?, context: ShardContext
+        systemEvents: ClientSystemEvents, records: (any SessionRecording)?, commits: (any CommitOrdering)?,
+        context: ShardContext
     ) {
         self.refusals = refusals
         self.context = context
@@ -46,7 +48,8 @@ final class Admission {
         self.rules = rules
         self.ruleEvents = ruleEvents
         self.systemEvents = systemEvents
-        self.persistence = persistence
+        self.records = records
+        self.commits = commits
     }
 
     /// Sets the limits of an authenticated client and asks for its session.
@@ -130,13 +133,15 @@ final class Admission {
         connection.attach(session)
         connection.terms.connectedAt = context.wall
         apply(packet, to: session, from: connection)
-        guard persistence?.clientEntered(session, writer: connection.writer) ?? true else {
+        guard records?.clientEntered(session) ?? true else {
+            context.counters.storageRefused.add(1)
             connection.detachSession()
             session.disconnect()
             session.will = nil
             sessions.terminate(session, reason: .sessionEnded)
             return refuse(connection, .quotaExceeded, packet)
         }
+        if session.isPersistent { commits?.hold(connection.writer) }
         connection.markConnected()
         if isPresent {
             review.reviewSubscriptions(of: session)

@@ -14,12 +14,12 @@ final class Authenticator {
     private let review: AccessReview
     private let events: ClientRuleEvents
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let storage: (any StorageStatus)?
 
     init(
         access: AccessControl?, registry: ClientRegistry, admission: Admission, authorizer: Authorizer,
         review: AccessReview, events: ClientRuleEvents, scheduler: TaskScheduler,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        storage: (any StorageStatus)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
@@ -29,7 +29,7 @@ final class Authenticator {
         self.review = review
         self.events = events
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.storage = storage
     }
 
     /// Authenticates a CONNECT without an Authentication Method. Bans come first, so that they cost no password hash.
@@ -178,6 +178,6 @@ final class Authenticator {
     /// clients may have closed only their sending half, and still wait for CONNACK.
     private func couldHarm(_ packet: ConnectPacket) -> Bool {
         packet.will != nil || registry.find(packet.clientID) != nil
-            || persistence?.hasPeers == true && !packet.cleanStart
+            || storage?.hasPeers == true && !packet.cleanStart
     }
 }

@@ -59,7 +59,7 @@ final class Authorizer {
     private let rules: RuleStage
     private let events: ClientRuleEvents
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let records: (any SessionRecording)?
     /// Of the access rules, read once per tick. It is 0, which matches nothing, while a rule listens to every decision.
     private var generation: UInt64 = 0
     /// Monotonic milliseconds.
@@ -67,14 +67,14 @@ final class Authorizer {
 
     init(
         access: AccessControl?, rules: RuleStage, events: ClientRuleEvents, scheduler: TaskScheduler,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        records: (any SessionRecording)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
         self.rules = rules
         self.events = events
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.records = records
     }
 
     @inline(__always)
@@ -97,7 +97,7 @@ final class Authorizer {
         connection.authorization = AuthorizationState(client: client)
         if let session = connection.session {
             session.access = client
-            persistence?.saveRecord(of: session)
+            records?.save(session)
         }
         guard connection.pauseReasons.contains(.authorization) else { return }
         // The waiting packet is authorized again.

@@ -15,12 +15,15 @@ final class PublishHandler {
     private let rules: RuleStage
     private let authorizer: Authorizer
     private let flow: FlowControl
-    private let persistence: (any SessionPersistence)?
+    private let inboundFlows: (any InboundFlowRecording)?
+    private let commits: (any CommitOrdering)?
+    private let storage: (any StorageStatus)?
 
     init(
         routes: RouteResolver, payloads: PayloadStage, pipeline: PublishPipeline, admission: PublishAdmission,
         topics: SpecialTopics, rules: RuleStage,
-        authorizer: Authorizer, flow: FlowControl, persistence: (any SessionPersistence)?, context: ShardContext
+        authorizer: Authorizer, flow: FlowControl, inboundFlows: (any InboundFlowRecording)?,
+        commits: (any CommitOrdering)?, storage: (any StorageStatus)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
@@ -32,7 +35,9 @@ final class PublishHandler {
         self.rules = rules
         self.authorizer = authorizer
         self.flow = flow
-        self.persistence = persistence
+        self.inboundFlows = inboundFlows
+        self.commits = commits
+        self.storage = storage
     }
 
     /// [MQTT-3.3.4-1] [MQTT-4.3.2-4] [MQTT-4.3.2-5] [MQTT-4.3.3-8] [MQTT3-3.3.4-1] [MQTT3-4.3.2-2] [MQTT3-4.3.3-2]
@@ -234,7 +239,7 @@ final class PublishHandler {
         if packet.qos == .exactlyOnce, session.isPersistent {
             // The flow is written even if nothing else is. [MQTT-4.1.0-1]
             publication.storage = [.written, .logged]
-            persistence?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
+            inboundFlows?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
         }
         setExpiry(of: &message, packet)
         if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
@@ -376,7 +381,7 @@ final class PublishHandler {
             return true
         }
         context.counters.identifiersInUse.add(1)
-        if session.isPersistent { persistence?.hold(connection.writer) }
+        if session.isPersistent { commits?.hold(connection.writer) }
         connection.writer.acknowledge(.pubrec, packet.packetIdentifier, .success)
         return true
     }
@@ -407,7 +412,7 @@ final class PublishHandler {
     private func awaitStorage(
         _ packet: PublishView, _ publication: Publication, _ session: Session, _ connection: Connection
     ) -> Bool {
-        if persistence?.finishPublish(packet, publication.storage, of: session, writer: connection.writer) ?? true {
+        if inboundFlows?.finishPublish(packet, publication.storage, of: session, writer: connection.writer) ?? true {
             return true
         }
         refuseUnstored(packet, session, connection)
@@ -422,7 +427,7 @@ final class PublishHandler {
         let type: PacketType = packet.qos == .atLeastOnce ? .puback : .pubrec
         let reason: ReasonCode = hadSubscribers || !connection.isV5 ? .success : .noMatchingSubscribers
         connection.pause(for: .queuedBroadcast)
-        persistence?.afterQueuedBroadcasts(
+        commits?.afterQueuedBroadcasts(
             { [identifier = packet.packetIdentifier] in
                 guard !connection.state.hasEnded else { return }
                 connection.writer.hold(forSessionLog: true)
@@ -437,7 +442,7 @@ final class PublishHandler {
     /// - Parameter route: nil for a delayed message.
     @inline(never)
     private func wouldBeRefused(_ packet: PublishView, on route: Route?, _ session: Session) -> Bool {
-        let isRefused = persistence?.refuses(
+        let isRefused = storage?.refuses(
             on: route, qos: packet.qos.rawValue, isRetained: packet.isRetained, hasPayload: packet.payload.count > 0,
             beginsFlow: packet.qos == .exactlyOnce && session.isPersistent)
         guard isRefused == true else { return false }
@@ -455,6 +460,6 @@ final class PublishHandler {
 
     private func endFlow(of packet: PublishView, _ session: Session) {
         _ = session.awaitingRelease.remove(packet.packetIdentifier)
-        if session.isPersistent { persistence?.endInboundFlow(packet.packetIdentifier, of: session) }
+        if session.isPersistent { inboundFlows?.endInboundFlow(packet.packetIdentifier, of: session) }
     }
 }

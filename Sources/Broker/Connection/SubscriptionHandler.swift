@@ -19,12 +19,14 @@ final class SubscriptionHandler {
     private let ruleEvents: ClientRuleEvents
     private let systemEvents: ClientSystemEvents
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let records: (any SessionRecording)?
+    private let commits: (any CommitOrdering)?
 
     init(
         router: Router, access: AccessControl?, sessions: SessionTable, delivery: Delivery, topics: SpecialTopics,
         authorizer: Authorizer, review: AccessReview, ruleEvents: ClientRuleEvents, systemEvents: ClientSystemEvents,
-        scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+        scheduler: TaskScheduler, records: (any SessionRecording)?, commits: (any CommitOrdering)?,
+        context: ShardContext
     ) {
         self.context = context
         self.router = router
@@ -37,7 +39,8 @@ final class SubscriptionHandler {
         self.ruleEvents = ruleEvents
         self.systemEvents = systemEvents
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.records = records
+        self.commits = commits
     }
 
     // MARK: SUBSCRIBE
@@ -85,7 +88,7 @@ final class SubscriptionHandler {
         }
         if !isV5 { reasons = reasons.map { $0.isError ? .unspecifiedError : $0 } }
         if reasons.count(where: \.isError) > denied.count { context.counters.failed(.subscribe) }
-        if session.isPersistent, !added.isEmpty { persistence?.hold(connection.writer) }
+        if session.isPersistent, !added.isEmpty { commits?.hold(connection.writer) }
         let suback = SubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons)
         connection.writer.writeWithinLimit(.suback) { suback.encode(to: $0, version: connection.version) }
         sendRetained(for: added)
@@ -94,7 +97,7 @@ final class SubscriptionHandler {
     /// Call it once the subscriptions are routed, so that a message that is retained after the look-up is delivered live.
     private func sendRetained(for added: [(Subscription, isNew: Bool)]) {
         // The session log queues a message only for the subscriptions that precede it there.
-        if added.contains(where: { $0.0.session.isPersistent }) { persistence?.submitEarly() }
+        if added.contains(where: { $0.0.session.isPersistent }) { commits?.submitEarly() }
         for (subscription, isNew) in added { delivery.sendRetained(for: subscription, isNew: isNew) }
     }
 
@@ -135,7 +138,7 @@ final class SubscriptionHandler {
     }
 
     private func save(_ subscription: Subscription) -> Bool {
-        persistence?.save(subscription, of: subscription.session) ?? true
+        records?.save(subscription, of: subscription.session) ?? true
     }
 
     /// Routes a subscription, in place of one with the same filter. [MQTT-3.8.4-3] [MQTT3-3.8.4-3] [MQTT-3.8.4-4]
@@ -167,7 +170,7 @@ final class SubscriptionHandler {
             return unsubscribe(filter, of: session, properties: packet.properties)
                 ? .success : .noSubscriptionExisted
         }
-        if session.isPersistent { persistence?.hold(connection.writer) }
+        if session.isPersistent { commits?.hold(connection.writer) }
         let unsuback = UnsubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons)
         connection.writer.writeWithinLimit(.unsuback) { unsuback.encode(to: $0, version: connection.version) }
     }

@@ -9,18 +9,20 @@ final class Delivery {
     private let drops: DropReporter
     private let moves: MovingSessions
     private let retained: RetainedLookup
-    private let persistence: (any SessionPersistence)?
+    private let sender: (any QueueSending)?
+    private let ownership: (any SessionOwnership)?
 
     init(
         rules: RuleEvents, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        sender: (any QueueSending)?, ownership: (any SessionOwnership)?, context: ShardContext
     ) {
         self.context = context
         self.rules = rules
         self.drops = drops
         self.moves = moves
         self.retained = retained
-        self.persistence = persistence
+        self.sender = sender
+        self.ownership = ownership
     }
 
     // MARK: Offering
@@ -160,8 +162,7 @@ final class Delivery {
             return drops.dropped(message, as: delivery, session: session, reason: .qos0)
         }
         // The previous holder gets the message too, unless it is a shared group's, and may have sent it.
-        if session.inheritedAt != nil, identifiers.sharedGroup == 0, persistence?.mayBeServedElsewhere(session) == true
-        {
+        if session.inheritedAt != nil, identifiers.sharedGroup == 0, ownership?.mayBeServedElsewhere(session) == true {
             return drops.dropped(message, as: delivery, session: session, reason: .sessionReplaced)
         }
         let copy = publication.copy(of: message)
@@ -234,7 +235,7 @@ final class Delivery {
         guard session.hasWaiting else { return }
         repeat {
             if session.isPersistent {
-                persistence?.sendQueued(of: session, to: writer)
+                sender?.sendQueued(of: session, to: writer)
             } else {
                 while writer.hasRoom, let next = Self.takeNext(of: session, hasWindow: session.hasWindow(on: writer)) {
                     transmit(next, session: session, writer: writer)

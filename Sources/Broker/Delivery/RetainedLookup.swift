@@ -8,13 +8,13 @@ final class RetainedLookup {
     private let context: ShardContext
     private let store: RetainedStore
     private let access: AccessControl?
-    private let persistence: (any SessionPersistence)?
+    private let storage: (any StorageStatus)?
 
-    init(store: RetainedStore, access: AccessControl?, persistence: (any SessionPersistence)?, context: ShardContext) {
+    init(store: RetainedStore, access: AccessControl?, storage: (any StorageStatus)?, context: ShardContext) {
         self.context = context
         self.store = store
         self.access = access
-        self.persistence = persistence
+        self.storage = storage
         late = LateRetained(store: store, context: context)
     }
 
@@ -60,7 +60,7 @@ final class RetainedLookup {
     private func find(_ subscription: Subscription) {
         let (found, arrival) = withBytes(subscription.topicFilter) { store.messages(matching: $0, now: context.wall) }
         for message in found { add(message, for: subscription) }
-        if persistence?.hasPeers == true { late.watch(subscription, after: arrival) }
+        if storage?.hasPeers == true { late.watch(subscription, after: arrival) }
     }
 
     private func add(_ message: Message, for subscription: Subscription) {

@@ -11,7 +11,7 @@ final class SharedGroupDispatcher {
     private let drops: DropReporter
     private let moves: MovingSessions
     private let outboxes: Outboxes
-    private let persistence: (any SessionPersistence)?
+    private let queues: (any MessageQueuing)?
     private let forwarding: (any NodeForwarding)?
     private var sticky: [ObjectIdentifier: StickyChoice] = [:]
     /// By group, the session log's candidates. Empty unless the strategy is fixed.
@@ -19,7 +19,7 @@ final class SharedGroupDispatcher {
 
     init(
         router: Router, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
-        persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?, context: ShardContext
+        queues: (any MessageQueuing)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
         self.router = router
@@ -27,7 +27,7 @@ final class SharedGroupDispatcher {
         self.drops = drops
         self.moves = moves
         self.outboxes = outboxes
-        self.persistence = persistence
+        self.queues = queues
         self.forwarding = forwarding
     }
 
@@ -78,7 +78,7 @@ final class SharedGroupDispatcher {
 
     /// The session log chooses among the persistent members.
     private func publishStored(_ message: MessageView, _ publication: inout Publication, in group: GroupSnapshot) {
-        publication.storage.formUnion(persistence?.publish(message, group: group.group) ?? [])
+        publication.storage.formUnion(queues?.publish(message, group: group.group) ?? [])
     }
 
     /// Delivers another node's message to a member on this node.

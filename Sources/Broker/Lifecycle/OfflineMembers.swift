@@ -15,13 +15,13 @@ final class OfflineMembers {
 
     private let context: ShardContext
     private let router: Router
-    private let persistence: (any SessionPersistence)?
+    private let backlogs: (any SharedBacklogMoving)?
     private var entries: [UInt64: Entry] = [:]
 
-    init(router: Router, persistence: (any SessionPersistence)?, context: ShardContext) {
+    init(router: Router, backlogs: (any SharedBacklogMoving)?, context: ShardContext) {
         self.context = context
         self.router = router
-        self.persistence = persistence
+        self.backlogs = backlogs
     }
 
     /// The session's client is offline.
@@ -46,7 +46,7 @@ final class OfflineMembers {
             for message in messages { passOn(message, session) }
             guard messages.count < limit else { continue }
             entries[id]?.passed = current
-            if stored > 0, !current.1.isEmpty { persistence?.passOnSharedBacklog(of: session) }
+            if stored > 0, !current.1.isEmpty { backlogs?.passOnSharedBacklog(of: session) }
         }
     }
 

@@ -28,7 +28,8 @@ final class SessionOpener: @unchecked Sendable {
     private let delivery: Delivery
     private let outboxes: Outboxes
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let grants: (any SessionGranting)?
+    private let ownership: (any SessionOwnership)?
     /// The openers of all shards, by index. Set before the shards run, and emptied when they have ended.
     var peers: [SessionOpener] = []
     /// For each session that is moving away, the shards that have not passed its fence.
@@ -37,7 +38,7 @@ final class SessionOpener: @unchecked Sendable {
     init(
         registry: ClientRegistry, router: Router, sessions: SessionTable, review: AccessReview, moves: MovingSessions,
         delivery: Delivery, outboxes: Outboxes, scheduler: TaskScheduler,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        grants: (any SessionGranting)?, ownership: (any SessionOwnership)?, context: ShardContext
     ) {
         self.context = context
         self.registry = registry
@@ -48,7 +49,8 @@ final class SessionOpener: @unchecked Sendable {
         self.delivery = delivery
         self.outboxes = outboxes
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.grants = grants
+        self.ownership = ownership
     }
 
     /// Gives the client its session, at once or in a later tick. [MQTT-3.1.2-6] [MQTT-3.1.3-2] [MQTT3-3.1.3-2]
@@ -56,16 +58,17 @@ final class SessionOpener: @unchecked Sendable {
     func open(for client: any SessionClient, packet: ConnectPacket, mayCreate: Bool = false) {
         context.assertConfined()
         guard client.isAwaitingSession else { return }
-        if let refusal = persistence?.refusal(of: packet) { return client.refuse(refusal, packet) }
+        if let refusal = grants?.refusal(of: packet) { return client.refuse(refusal, packet) }
         // It may have waited while the node hung, and its will would pass for that of the client's newest connection.
-        if packet.will?.retain == true, persistence?.mayHaveLostSessions == true, client.numberIfAbandoned != nil {
+        if packet.will?.retain == true, ownership?.mayHaveLostSessions == true, client.numberIfAbandoned != nil {
             return client.dropAsStale(packet)
         }
-        let mayCreate = mayCreate || persistence?.mayCreateSession(for: packet) ?? true
+        let mayCreate = mayCreate || grants?.mayCreateSession(for: packet) ?? true
         switch registry.claim(
             packet.clientID, shard: context.index, make: { mayCreate ? makeSession(packet, client) : nil })
         {
-        case .missing: persistence?.requestSession(for: client, packet)
+        case .missing:
+            if let refusal = grants?.requestSession(for: client, packet) { client.refuse(refusal, packet) }
         case .new(let session):
             sessions.insert(session)
             context.counters.sessionsCreated.add(1)
@@ -172,7 +175,7 @@ final class SessionOpener: @unchecked Sendable {
         moves.endLeaving(session)
         sessions.remove(session)
         session.leavingWill = nil
-        persistence?.willLeaveShard(session)
+        ownership?.willLeaveShard(session)
         // Until it arrives, the target shard parks its messages.
         session.attach(to: Session.inTransit)
         registry.move(session, to: request.shard)
@@ -188,7 +191,7 @@ final class SessionOpener: @unchecked Sendable {
             return open(for: request.client, packet: request.packet)
         }
         sessions.insert(session)
-        persistence?.didEnterShard(session)
+        ownership?.didEnterShard(session)
         delivery.deliver(parked: moves.takeParked(for: session), to: session)
         guard request.client.isAwaitingSession else { return sessions.beginExpiry(of: session) }
         resume(session, for: request.client)

@@ -25,7 +25,9 @@ final class SessionTable {
     private let groups: SharedGroupDispatcher
     private let drops: DropReporter
     private let moves: MovingSessions
-    private let persistence: (any SessionPersistence)?
+    private let records: (any SessionRecording)?
+    private let ownership: (any SessionOwnership)?
+    private let storage: (any StorageStatus)?
     private let offlineMembers: OfflineMembers
     private var sessions: [ObjectIdentifier: Session] = [:]
     private var deadlines = Heap<Deadline>()
@@ -34,8 +36,9 @@ final class SessionTable {
 
     init(
         registry: ClientRegistry, router: Router, rules: RuleStage, wills: WillPublisher,
-        groups: SharedGroupDispatcher, drops: DropReporter, moves: MovingSessions,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        groups: SharedGroupDispatcher, drops: DropReporter, moves: MovingSessions, offlineMembers: OfflineMembers,
+        records: (any SessionRecording)?, ownership: (any SessionOwnership)?, storage: (any StorageStatus)?,
+        context: ShardContext
     ) {
         self.context = context
         self.registry = registry
@@ -45,8 +48,10 @@ final class SessionTable {
         self.groups = groups
         self.drops = drops
         self.moves = moves
-        self.persistence = persistence
-        offlineMembers = OfflineMembers(router: router, persistence: persistence, context: context)
+        self.records = records
+        self.ownership = ownership
+        self.storage = storage
+        self.offlineMembers = offlineMembers
         clockOffset = context.wall - context.now
     }
 
@@ -83,7 +88,7 @@ final class SessionTable {
     func end(_ subscription: Subscription, of session: Session) {
         _ = session.removeSubscription(subscription.filter)
         router.remove(subscription)
-        persistence?.forget(subscription, of: session)
+        records?.forget(subscription, of: session)
     }
 
     // MARK: Offline sessions
@@ -103,7 +108,7 @@ final class SessionTable {
             }
         }
         guard session.expiryInterval > 0 else { return terminate(session, reason: .sessionEnded) }
-        if session.isPersistent { persistence?.clientLeft(session) }
+        if session.isPersistent { records?.clientLeft(session) }
         beginExpiry(of: session)
     }
 
@@ -152,7 +157,7 @@ final class SessionTable {
     /// Publishes the wills and ends the sessions that are due.
     func expireDue() {
         // Wills that are due at the start must reach the other nodes' clients too.
-        guard persistence?.acceptsClients ?? true else { return }
+        guard storage?.acceptsClients ?? true else { return }
         while let deadline = deadlines.min, deadline.at <= context.now {
             deadlines.removeMin()
             let session = deadline.session
@@ -179,7 +184,7 @@ final class SessionTable {
         let affected = sessions.values.filter { $0.connection == nil && sinceBoot.contains($0.leftAt) }
         for session in affected.sorted(by: { $0.id < $1.id }) {
             session.leftAt += offset - previous
-            persistence?.saveRecord(of: session)
+            records?.save(session)
         }
     }
 
@@ -229,7 +234,7 @@ final class SessionTable {
         guard session.will != nil else { return }
         session.will = nil
         session.willAt = nil
-        persistence?.saveRecord(of: session)
+        records?.save(session)
     }
 
     /// Ends a client's connection and session.
@@ -251,8 +256,8 @@ final class SessionTable {
         if reason == .cleanStart { context.counters.sessionsDiscarded.add(1) }
         for subscription in session.subscriptions.values { router.remove(subscription) }
         // Another node may have the session, which only its registration can tell.
-        if persistence?.mayHaveLostSessions == true { wills.publishWill(of: session) }
-        persistence?.delete(session)
+        if ownership?.mayHaveLostSessions == true { wills.publishWill(of: session) }
+        records?.delete(session)
         releaseMessages(of: session)
         session.removeAllSubscriptions()
         session.retainedBacklog = RetainedBacklog()

@@ -25,12 +25,15 @@ final class WillPublisher {
     private let pipeline: PublishPipeline
     private let retained: RetainedPublisher
     private let admission: PublishAdmission
-    private let persistence: (any SessionPersistence)?
+    private let records: (any SessionRecording)?
+    private let ownership: (any SessionOwnership)?
+    private let commits: (any CommitOrdering)?
 
     init(
         access: AccessControl?, registry: ClientRegistry, topics: SpecialTopics, pipeline: PublishPipeline,
         retained: RetainedPublisher, admission: PublishAdmission,
-        scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+        scheduler: TaskScheduler, records: (any SessionRecording)?, ownership: (any SessionOwnership)?,
+        commits: (any CommitOrdering)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
@@ -41,7 +44,9 @@ final class WillPublisher {
         self.admission = admission
         questions = WillQuestions(scheduler: scheduler, context: context)
         undecided = UndecidedWills(questions: questions, context: context)
-        self.persistence = persistence
+        self.records = records
+        self.ownership = ownership
+        self.commits = commits
     }
 
     /// [MQTT-3.1.2-14] [MQTT-3.1.2-15] [MQTT-3.1.3-10] [MQTT3-3.1.2-16] [MQTT3-3.1.2-17]
@@ -75,37 +80,38 @@ final class WillPublisher {
     func publishWill(of session: Session) {
         guard let will = session.will else { return }
         session.will = nil
-        guard let persistence else { return authorizeAndPublish(will, of: session) { _ in } }
+        guard let ownership else { return authorizeAndPublish(will, of: session) { _ in } }
         if session.isPersistent { session.leavingWill = will }
         let publish = { [self, isPersistent = session.isPersistent, connectedAt = session.connectedAt] in
             // Its client has resumed it on another shard meanwhile.
             guard session.attachedShard == context.index else { return }
             guard isPersistent else { return authorizeAndPublish(will, of: session) { _ in } }
-            publishStored(will, of: session, connectedAt: connectedAt, persistence)
+            publishStored(will, of: session, connectedAt: connectedAt)
         }
         // Other wills do not wait for an election, since nothing keeps them from following their clients' next messages.
         guard will.message.traits.isRetained || context.hasJustResumed else { return publish() }
-        persistence.ifStillHeld(session, run: publish)
+        ownership.ifStillHeld(session, run: publish)
     }
 
     /// A will that the storage has no room for is published again when it has, unless the client has come back.
-    private func publishStored(
-        _ will: Will, of session: Session, connectedAt: Int64, _ persistence: any SessionPersistence
-    ) {
+    private func publishStored(_ will: Will, of session: Session, connectedAt: Int64) {
         let isStored = { [context] in
             session.attachedShard == context.index && session.leavingWill?.message === will.message
         }
-        let remove = {
+        let remove = { [records] in
             guard isStored() else { return }
             session.leavingWill = nil
-            persistence.saveRecord(of: session)
+            records?.save(session)
         }
         authorizeAndPublish(will, of: session) { [self] effects in
-            guard effects.contains(.noRoom) else { return persistence.after(effects, run: remove) }
+            guard effects.contains(.noRoom) else {
+                commits?.after(effects, run: remove)
+                return
+            }
             admission.wait(for: .unwritableStorage) { [self] in
                 guard isStored(), !session.isTerminated, session.connection == nil, session.connectedAt == connectedAt
                 else { return remove() }
-                publishStored(will, of: session, connectedAt: connectedAt, persistence)
+                publishStored(will, of: session, connectedAt: connectedAt)
             }
         }
     }

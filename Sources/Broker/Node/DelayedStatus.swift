@@ -63,7 +63,8 @@ extension BrokerNode {
 
     private func forgetDelayed(_ ids: [MessageID]) throws(ShardTimeout) {
         guard !ids.isEmpty, let first = shards.first else { return }
-        try ShardCall(on: first, storing: { shard in for id in ids { shard.persistence?.deleteDelayed(id) } }).wait()
+        try ShardCall(on: first, storing: { shard in for id in ids { shard.delayedRecorder?.deleteDelayed(id) } })
+            .wait()
     }
 
     /// In batches, to keep each tick short.

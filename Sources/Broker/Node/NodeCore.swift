@@ -77,9 +77,10 @@ final class NodeCore: @unchecked Sendable {
             }
             let forwarding = links.map { ShardLinks(hub: $0, context: context) }
             let shard = try Shard(
-                context: context, node: services, options: options, mailboxes: mailboxes, persistence: side,
+                context: context, node: services, options: options, mailboxes: mailboxes,
+                persistence: side?.makeRoles(),
                 forwarding: forwarding)
-            side?.connect(to: shard)
+            side?.logs.shard = shard
             forwarding?.shard = shard
             shards.append(shard)
             if let side { persistentShards.append(side) }

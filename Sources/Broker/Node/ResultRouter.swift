@@ -136,14 +136,16 @@ final class ResultRouter: StateHost {
         _ results: ResultBatch, after storage: StorageEffect, on shard: Shard,
         _ done: @escaping @Sendable (ResultBatch.Outcome) -> Void
     ) {
-        guard let persistence = shard.persistence else { return results.remove { done($0 ? .committed : .unknown) } }
+        guard let commits = shard.commits, let rows = shard.rowStore else {
+            return results.remove { done($0 ? .committed : .unknown) }
+        }
         // The results stay, and are acted on again.
         guard !storage.contains(.noRoom) else { return done(.unknown) }
-        persistence.after(
+        commits.after(
             storage,
             run: {
-                persistence.remove(results)
-                persistence.whenCommitted { done($0 ? .committed : .unknown) }
+                rows.remove(results)
+                commits.whenCommitted { done($0 ? .committed : .unknown) }
             }, ifLost: { done(.unknown) })
     }
 }

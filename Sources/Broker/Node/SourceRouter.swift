@@ -103,8 +103,8 @@ struct SourceRouter: SourceHost {
             }
         } while count < end && admission.obstacle(to: admission.demand(of: set), of: .init(set)) == nil
         stage.handOver()
-        guard let persistence = shard.persistence else { return done(.committed(count)) }
-        persistence.whenCommitted(effects) { [count] in done($0 ? .committed(count) : .unknown) }
+        guard let commits = shard.commits else { return done(.committed(count)) }
+        commits.whenCommitted(effects) { [count] in done($0 ? .committed(count) : .unknown) }
     }
 
     /// - Returns: the payload's size.

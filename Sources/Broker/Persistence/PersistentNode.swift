@@ -67,7 +67,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     /// Opens the node's own WAL, if there is one, and restores the retained messages. Before the shards' threads start.
     func open(_ shards: [PersistentShard], storage: StorageOptions?) throws(StorageError) {
-        (self.shards, mailboxes) = (shards, shards.map(\.core.mailbox))
+        (self.shards, mailboxes) = (shards, shards.map(\.logs.shard.mailbox))
         guard let storage else { return }
         var settings = StoreOptions(directory: storage.directory)
         settings.log.durability = storage.durability
@@ -79,9 +79,12 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         self.report(report.findings)
         let unrouted = UnroutedQueue(store)
         self.unrouted = unrouted
-        if let first = shards.first { first.unroutedRouter = UnroutedRouter(unrouted, side: first) }
+        if let first = shards.first {
+            first.unroutedRouter = UnroutedRouter(
+                unrouted, logs: first.logs, gate: first.gate, committer: first.committer)
+        }
         for (shard, mailbox) in zip(shards, mailboxes) {
-            shard.local = LocalWrites(store: store, context: shard.context) { mailbox.wake() }
+            shard.logs.local = LocalWrites(store: store, context: shard.logs.context) { mailbox.wake() }
         }
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
@@ -183,7 +186,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     func clusterChanged(hasLeft: Bool) {
         retainedSync?.requireSync()
         // The node's own log would give them empty sessions.
-        if hasLeft { for shard in shards { shard.core.refuseWaitingConnects() } }
+        if hasLeft { for shard in shards { shard.logs.shard.refuseWaitingConnects() } }
     }
 
     func mergeRetained(_ change: Bytes) {
@@ -244,6 +247,6 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     func reportDamagedRaftLog(_ reason: String) { storageAlarms.sessions.tell(damagedRaftLog: reason) }
 
     private func countLost(_ messages: Int) {
-        if messages > 0 { shards.first?.core.execute { $0.counters.storageLost.add(messages) } }
+        if messages > 0 { shards.first?.logs.shard.execute { $0.counters.storageLost.add(messages) } }
     }
 }

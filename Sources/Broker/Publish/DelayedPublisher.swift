@@ -22,14 +22,14 @@ final class DelayedPublisher {
     private let admission: PublishAdmission
     private let drops: DropReporter
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let recorder: (any DelayedRecording)?
     private var held = HeldMessages()
     private var lines: [Line] = []
 
     init(
         store: DelayedStore, registry: ClientRegistry, access: AccessControl?, routes: RouteResolver,
         pipeline: PublishPipeline, admission: PublishAdmission,
-        drops: DropReporter, scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+        drops: DropReporter, scheduler: TaskScheduler, recorder: (any DelayedRecording)?, context: ShardContext
     ) {
         self.context = context
         self.store = store
@@ -40,7 +40,7 @@ final class DelayedPublisher {
         self.admission = admission
         self.drops = drops
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.recorder = recorder
     }
 
     /// What one tick publishes.
@@ -118,11 +118,11 @@ final class DelayedPublisher {
         let producer = PublishAdmission.Producer(demand.rules)
         if let obstacle = admission.obstacle(to: demand, of: producer) { return obstacle }
         guard store.remove(view.id) != nil else { return nil }
-        guard let persistence else {
+        guard let recorder else {
             publish(message, as: producer)
             return nil
         }
-        if persistence.takeDelayed(view.id, publish: { publish(message, as: producer) }) { return nil }
+        if recorder.takeDelayed(view.id, publish: { publish(message, as: producer) }) { return nil }
         store.putBack(delayed)
         return .unwritableStorage
     }

@@ -87,7 +87,7 @@ final class PublishAdmission {
     private let rules: RuleStage
     private let outboxes: Outboxes
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let storage: (any StorageStatus)?
     private let forwarding: (any NodeForwarding)?
     /// A few tasks for each connection, and one for each other producer.
     private var waiting: [Waiters] = []
@@ -97,7 +97,7 @@ final class PublishAdmission {
     private var broadcasters: Set<Producer> = []
 
     init(
-        rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?,
+        rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, storage: (any StorageStatus)?,
         forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
@@ -105,7 +105,7 @@ final class PublishAdmission {
         self.rules = rules
         self.outboxes = outboxes
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.storage = storage
         self.forwarding = forwarding
     }
 
@@ -142,7 +142,7 @@ final class PublishAdmission {
         switch obstacle {
         case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)
         case .sink(let sink): sink.isCongested || sink.refusesRows
-        case .unwritableStorage: persistence?.isWritable == false
+        case .unwritableStorage: storage?.isWritable == false
         case .log: congestion.isLogBehind
         case .link(let slot): congestion.nodes & 1 << UInt64(slot) != 0
         case .shard(let shard): congestion.shards & 1 << UInt64(shard) != 0

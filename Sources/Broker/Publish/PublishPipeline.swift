@@ -47,14 +47,14 @@ final class PublishPipeline {
     private let groups: SharedGroupDispatcher
     private let moves: MovingSessions
     private let outboxes: Outboxes
-    private let persistence: (any SessionPersistence)?
+    private let queues: (any MessageQueuing)?
     private let forwarding: (any NodeForwarding)?
 
     init(
         routes: RouteResolver, payloads: PayloadStage, rules: RuleStage, admission: PublishAdmission,
         topics: SpecialTopics, retained: RetainedPublisher,
         delivery: Delivery, groups: SharedGroupDispatcher, moves: MovingSessions, outboxes: Outboxes,
-        persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?, context: ShardContext
+        queues: (any MessageQueuing)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
@@ -69,7 +69,7 @@ final class PublishPipeline {
         self.groups = groups
         self.moves = moves
         self.outboxes = outboxes
-        self.persistence = persistence
+        self.queues = queues
         self.forwarding = forwarding
     }
 
@@ -110,7 +110,7 @@ final class PublishPipeline {
         if route.hasStoredSubscribers(qos: message.traits.qos, context.settings)
             || congestion.lacksFilters && message.traits.qos > 0
         {
-            publication.storage.formUnion(persistence?.publish(message, group: nil) ?? [])
+            publication.storage.formUnion(queues?.publish(message, group: nil) ?? [])
         } else if congestion.routesLater, message.traits.qos > 0 {
             publication.storage.formUnion(routeLater(message, route: route))
         }
@@ -137,7 +137,7 @@ final class PublishPipeline {
     /// A known group's message goes to the session log, and would be duplicated.
     @inline(never)
     private func routeLater(_ message: MessageView, route: Route) -> StorageEffect {
-        route.groups.contains(where: \.hasStored) ? [] : persistence?.routeLater(message) ?? []
+        route.groups.contains(where: \.hasStored) ? [] : queues?.routeLater(message) ?? []
     }
 
     @inline(never)

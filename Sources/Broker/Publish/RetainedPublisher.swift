@@ -10,17 +10,17 @@ final class RetainedPublisher {
     private let context: ShardContext
     private let store: RetainedStore
     private let scheduler: TaskScheduler
-    private let persistence: (any SessionPersistence)?
+    private let recorder: (any RetainedRecording)?
     private let forwarding: (any NodeForwarding)?
 
     init(
-        store: RetainedStore, scheduler: TaskScheduler, persistence: (any SessionPersistence)?,
+        store: RetainedStore, scheduler: TaskScheduler, recorder: (any RetainedRecording)?,
         forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
         self.store = store
         self.scheduler = scheduler
-        self.persistence = persistence
+        self.recorder = recorder
         self.forwarding = forwarding
     }
 
@@ -59,11 +59,11 @@ final class RetainedPublisher {
     func delete(_ topic: Bytes, qos: UInt8 = 0, by writer: RetainedWriter? = nil) -> StorageEffect {
         var effect: StorageEffect = []
         let stamp = store.remove(topic, wall: context.wall, by: writer) { stamp, existed in
-            effect = persistence?.deleteRetained(topic, stamp: stamp, existed: existed) ?? []
+            effect = recorder?.deleteRetained(topic, stamp: stamp, existed: existed) ?? []
         }
         if let stamp {
             forwarding?.forward(deletionOf: topic, stamp)
-            if qos > 0 { effect.formUnion(persistence?.replicate(retained: nil, topic: topic, stamp) ?? []) }
+            if qos > 0 { effect.formUnion(recorder?.replicate(retained: nil, topic: topic, stamp) ?? []) }
         }
         return effect.union(trimTombstones())
     }
@@ -76,7 +76,7 @@ final class RetainedPublisher {
     func sweepTombstones(limit: Int = 1000) -> StorageEffect {
         var effect: StorageEffect = []
         store.sweepTombstones(wall: context.wall, most: limit) {
-            effect.formUnion(persistence?.deleteTombstone($0) ?? [])
+            effect.formUnion(recorder?.deleteTombstone($0) ?? [])
         }
         return effect
     }
@@ -84,7 +84,7 @@ final class RetainedPublisher {
     /// Removes the expired messages, over several ticks if there are many.
     func removeExpired() {
         let removed = store.removeExpired(now: context.wall, most: Self.sweepSize) { topic in
-            _ = persistence?.deleteRetained(topic, stamp: nil, existed: true)
+            _ = recorder?.deleteRetained(topic, stamp: nil, existed: true)
         }
         context.counters.retainedExpired.add(removed)
         if removed == Self.sweepSize { scheduler.resume { self.removeExpired() } }
@@ -96,11 +96,11 @@ final class RetainedPublisher {
         var effect: StorageEffect = []
         let writer = message.header.publisher?.writer
         let outcome = store.store(message, wall: context.wall) { stamp in
-            effect = persistence?.save(retained: message, stamp: stamp) ?? []
+            effect = recorder?.save(retained: message, stamp: stamp) ?? []
             guard effect.contains(.refused) else { return true }
             guard writer?.isWill == true else { return false }
             // No client sends a will again. It is retained in memory, and the message that it replaces leaves the disk.
-            effect.formUnion(persistence?.deleteRetained(message.view.topic, stamp: nil, existed: true) ?? [])
+            effect.formUnion(recorder?.deleteRetained(message.view.topic, stamp: nil, existed: true) ?? [])
             return true
         }
         switch outcome {
@@ -109,7 +109,7 @@ final class RetainedPublisher {
             guard let stamp else { break }
             forwarding?.forward(retained: message.view, stamp)
             if message.traits.qos > 0 {
-                effect.formUnion(persistence?.replicate(retained: message.view, topic: message.view.topic, stamp) ?? [])
+                effect.formUnion(recorder?.replicate(retained: message.view, topic: message.view.topic, stamp) ?? [])
             }
         // A QoS 1 or 2 publisher is told of the refusal, so the previous message stays.
         case .refused: if message.traits.qos == 0 { effect.formUnion(deletePrevious(message.view)) }

@@ -23,10 +23,10 @@ final class SpecialTopics: TopicCheck {
     private let delayed: DelayedStore
     private let access: AccessControl?
     private let rules: RuleStage
-    private let persistence: (any SessionPersistence)?
+    private let recorder: (any DelayedRecording)?
 
     init(
-        delayed: DelayedStore, access: AccessControl?, rules: RuleStage, persistence: (any SessionPersistence)?,
+        delayed: DelayedStore, access: AccessControl?, rules: RuleStage, recorder: (any DelayedRecording)?,
         context: ShardContext
     ) throws(RewriteError) {
         let rewrites = context.settings.topics.rewrites
@@ -37,7 +37,7 @@ final class SpecialTopics: TopicCheck {
         self.delayed = delayed
         self.access = access
         self.rules = rules
-        self.persistence = persistence
+        self.recorder = recorder
     }
 
     /// The one test on the message path.
@@ -207,12 +207,12 @@ final class SpecialTopics: TopicCheck {
         if message.traits.isRetained, let client = publisher { publisher = Publisher(client, writer: nil) }
         let entry = DelayedMessage(
             message: Message.make(copying: message, publisher: publisher), dueAt: dueAt,
-            requiredEpoch: persistence?.requiredEpoch ?? 0)
+            requiredEpoch: recorder?.requiredEpoch ?? 0)
         guard delayed.add(entry) else {
             reportDelayedFull(message)
             return nil
         }
-        let effect = persistence?.save(delayed: entry) ?? []
+        let effect = recorder?.save(delayed: entry) ?? []
         if effect.contains(.refused) { _ = delayed.remove(message.id) } else { context.counters.delayed.add(1) }
         return effect
     }

@@ -21,8 +21,8 @@ enum SinkPublisher {
                     }
                     storage.formUnion(effect)
                 }
-                guard let persistence = shard.persistence, !storage.isEmpty else { return completion(true) }
-                persistence.whenCommitted(storage, completion)
+                guard let commits = shard.commits, !storage.isEmpty else { return completion(true) }
+                commits.whenCommitted(storage, completion)
             }
         }
     }
@@ -35,7 +35,7 @@ enum SinkPublisher {
             return []
         }
         let route = shard.routes.route(for: made.topic).takeUnretainedValue()
-        let isRefused = shard.persistence?.refuses(
+        let isRefused = shard.storage?.refuses(
             on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty, beginsFlow: false)
         guard isRefused != true else { return .refused }
         // The commit includes the rows that rules make of it, also at QoS 0.

@@ -28,7 +28,7 @@ protocol SessionClient: AnyObject {
     func close(reason: String, code: ReasonCode?)
 }
 
-/// The part of a session that comes from the session log, which ``SessionPersistence`` owns.
+/// The part of a session that comes from the session log, which ``SessionHolder`` owns.
 protocol PersistedSession: AnyObject {
     /// Whether messages are still to be sent or resent.
     var hasWaiting: Bool { get }

@@ -39,11 +39,18 @@ final class Shard: @unchecked Sendable {
     let review: AccessReview
     private let resumes: ResumeReview
     let handlers: PacketHandlers
-    let persistence: (any SessionPersistence)?
+    /// Nil without storage, like the next five.
+    let persistence: (any PersistenceLifecycle)?
+    let commits: (any CommitOrdering)?
+    let storage: (any StorageStatus)?
+    let rowStore: (any RowStore)?
+    let retainedRecorder: (any RetainedRecording)?
+    let delayedRecorder: (any DelayedRecording)?
 
     /// Set by the loop: this tick runs on the loop's own thread, which sleeps more than it works. [ADR-0020]
     var hasSpareTime = false
 
+    private let committer: (any TickCommitting)?
     private let forwarding: (any NodeForwarding)?
     private let output: OutputQueue
     let authorizer: Authorizer
@@ -54,87 +61,96 @@ final class Shard: @unchecked Sendable {
     /// - Parameter mailboxes: of all shards, by index.
     init(
         context: ShardContext, node: NodeServices, options: NodeOptions, mailboxes: [Mailbox],
-        persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?
+        persistence: PersistenceRoles?, forwarding: (any NodeForwarding)?
     ) throws(RewriteError) {
         runtime = node.runtime
         let (router, registry, access) = (node.router, node.registry, node.access)
         self.context = context
-        self.persistence = persistence
+        self.persistence = persistence?.lifecycle
+        committer = persistence?.committer
+        commits = persistence?.commits
+        storage = persistence?.status
+        rowStore = persistence?.rows
+        retainedRecorder = persistence?.retained
+        delayedRecorder = persistence?.delayed
         self.forwarding = forwarding
         mailbox = mailboxes[context.index]
         scheduler = TaskScheduler(mailbox: mailbox, wakeTimer: node.wakeTimer)
         outboxes = Outboxes(mailboxes: mailboxes, context: context)
-        output = OutputQueue(holder: persistence)
+        output = OutputQueue(holder: committer)
         rules = RuleStage(
             context: EvaluationContext(node: node.name, store: node.ruleStore, environment: options.ruleEnvironment),
-            ignoresSystemTopics: options.ignoresSystemTopics, rowStore: persistence, shard: context)
+            ignoresSystemTopics: options.ignoresSystemTopics, rowStore: rowStore, shard: context)
         rules.authorizes = access?.authorizes ?? false
 
         drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
             rules: rules.events, drops: drops, moves: moves,
-            retained: RetainedLookup(store: node.retained, access: access, persistence: persistence, context: context),
-            persistence: persistence,
+            retained: RetainedLookup(store: node.retained, access: access, storage: storage, context: context),
+            sender: persistence?.sender, ownership: persistence?.ownership,
             context: context)
         groups = SharedGroupDispatcher(
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
-            persistence: persistence, forwarding: forwarding, context: context)
+            queues: persistence?.queues, forwarding: forwarding, context: context)
 
         routes = RouteResolver(shard: context.index, router: router, rules: rules.sets, retained: node.retained)
         retained = RetainedPublisher(
-            store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
+            store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
             context: context)
         payloads = PayloadStage(
             routes: routes, rules: rules, drops: drops, births: BirthTracker(store: node.retained, retained: retained),
             context: context)
         topics = try SpecialTopics(
-            delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
+            delayed: node.delayed, access: access, rules: rules, recorder: delayedRecorder, context: context)
         rules.republisher.topics = topics
         admission = PublishAdmission(
-            rules: rules, outboxes: outboxes, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
+            rules: rules, outboxes: outboxes, scheduler: scheduler, storage: storage, forwarding: forwarding,
             context: context)
         pipeline = PublishPipeline(
             routes: routes, payloads: payloads, rules: rules, admission: admission, topics: topics, retained: retained,
-            delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, persistence: persistence,
+            delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, queues: persistence?.queues,
             forwarding: forwarding, context: context)
         delayed = DelayedPublisher(
             store: node.delayed, registry: registry, access: access, routes: routes, pipeline: pipeline,
             admission: admission, drops: drops,
-            scheduler: scheduler, persistence: persistence, context: context)
+            scheduler: scheduler, recorder: delayedRecorder, context: context)
 
         wills = WillPublisher(
             access: access, registry: registry, topics: topics, pipeline: pipeline, retained: retained,
-            admission: admission, scheduler: scheduler, persistence: persistence, context: context)
+            admission: admission, scheduler: scheduler, records: persistence?.records,
+            ownership: persistence?.ownership, commits: commits, context: context)
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
-            persistence: persistence, context: context)
+            offlineMembers: OfflineMembers(router: router, backlogs: persistence?.sharedBacklogs, context: context),
+            records: persistence?.records, ownership: persistence?.ownership, storage: storage, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
         resumes = ResumeReview(access: access, review: review, scheduler: scheduler, context: context)
         opener = SessionOpener(
             registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
-            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
+            outboxes: outboxes, scheduler: scheduler, grants: persistence?.grants, ownership: persistence?.ownership,
+            context: context)
 
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(admission: admission, pipeline: pipeline, scheduler: scheduler, context: context)
         let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
         let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
         authorizer = Authorizer(
-            access: access, rules: rules, events: ruleEvents, scheduler: scheduler, persistence: persistence,
+            access: access, rules: rules, events: ruleEvents, scheduler: scheduler, records: persistence?.records,
             context: context)
         let subscriptions = SubscriptionHandler(
             router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,
             authorizer: authorizer, review: review, ruleEvents: ruleEvents, systemEvents: systemEvents,
-            scheduler: scheduler, persistence: persistence, context: context)
+            scheduler: scheduler, records: persistence?.records, commits: commits, context: context)
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let clientAdmission = Admission(
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, retained: retained,
             review: review, resumes: resumes,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
-            systemEvents: systemEvents, persistence: persistence, context: context)
+            systemEvents: systemEvents, records: persistence?.records, commits: commits, context: context)
         let authenticator = Authenticator(
             access: access, registry: registry, admission: clientAdmission, authorizer: authorizer, review: review,
-            events: ruleEvents, scheduler: scheduler, persistence: persistence, context: context)
+            events: ruleEvents, scheduler: scheduler, storage: storage, context: context)
         let enhancedAuthenticator = EnhancedAuthenticator(
             access: access, authenticator: authenticator, admission: clientAdmission, authorizer: authorizer,
             events: ruleEvents, scheduler: scheduler, context: context)
@@ -147,13 +163,15 @@ final class Shard: @unchecked Sendable {
             authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission,
             publishes: PublishHandler(
                 routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
-                rules: rules, authorizer: authorizer, flow: flow, persistence: persistence, context: context),
+                rules: rules, authorizer: authorizer, flow: flow, inboundFlows: persistence?.inboundFlows,
+                commits: commits, storage: storage, context: context),
             acknowledgements: AcknowledgementHandler(
-                delivery: delivery, rules: rules.events, persistence: persistence, context: context),
+                delivery: delivery, rules: rules.events, recorder: persistence?.acknowledgements,
+                inboundFlows: persistence?.inboundFlows, commits: commits, context: context),
             subscriptions: subscriptions, connections: connections, flow: flow, delivery: delivery,
             scheduler: scheduler)
         acknowledgementTimers = AcknowledgementTimers(
-            connections: connections, delivery: delivery, persistence: persistence, context: context)
+            connections: connections, delivery: delivery, inboundFlows: persistence?.inboundFlows, context: context)
         readClock()
     }
 
@@ -287,20 +305,20 @@ final class Shard: @unchecked Sendable {
     func endTick() {
         context.assertConfined()
         if output.awaitsRoutes, let forwarding { output.releaseRouted(through: forwarding.confirmedAddition()) }
-        persistence?.releaseOutput()
+        committer?.releaseOutput()
         repeat {
             // Rules on client and delivery events have no PUBLISH for their messages to follow.
             pipeline.publishEvents()
             // The commit precedes the batches, so that the other shards' writes follow it in the WAL.
-            if let persistence {
+            if let committer {
                 if rules.pending.storesRows { rules.storeRows() }
-                persistence.commitTick()
+                committer.commitTick()
             }
             // The batches precede the acknowledgements, so that an acknowledged client can rely on the other shards.
             outboxes.post(hasSpareTime: hasSpareTime, output: output)
             forwarding?.postBatches()
             output.flush()
-        } while !outboxes.isEmpty || pipeline.hasDeferred || persistence?.hasUncommittedWrites == true
+        } while !outboxes.isEmpty || pipeline.hasDeferred || committer?.hasUncommittedWrites == true
             || forwarding?.hasUnpostedBatches == true
         persistence?.finishTick()
         rules.endTick(now: context.now)

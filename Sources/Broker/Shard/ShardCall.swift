@@ -35,8 +35,8 @@ struct ShardCall<Value: Sendable> {
     init(on shard: Shard, storing body: @escaping @Sendable (Shard) -> Value) {
         self.init(on: shard) { shard, finish in
             let value = body(shard)
-            if let persistence = shard.persistence {
-                persistence.whenCommitted { if $0 { finish(value) } }
+            if let commits = shard.commits {
+                commits.whenCommitted { if $0 { finish(value) } }
             } else {
                 finish(value)
             }

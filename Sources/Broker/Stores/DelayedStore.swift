@@ -10,7 +10,7 @@ struct DelayedMessage {
     var requiredEpoch: UInt64 = 0
 }
 
-/// The node's delayed messages by their time, in memory, bounded in number and bytes; ``SessionPersistence`` keeps them
+/// The node's delayed messages by their time, in memory, bounded in number and bytes; ``DelayedRecording`` keeps them
 /// in the session log besides. [EMQX: delayed publish]
 final class DelayedStore: Sendable {
     private struct Due: Comparable {

@@ -81,9 +81,9 @@ struct LinkReceiver {
                 guard isWanted, received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
                 let outcome = store.store(message, stamp: stamp, wall: wall) { stamp in
-                    shard.persistence?.save(retained: message, stamp: stamp).contains(.refused) != true
+                    shard.retainedRecorder?.save(retained: message, stamp: stamp).contains(.refused) != true
                 } discard: {
-                    _ = shard.persistence?.deleteRetained(received.topic, stamp: nil, existed: true)
+                    _ = shard.retainedRecorder?.deleteRetained(received.topic, stamp: nil, existed: true)
                 }
                 switch outcome {
                 case .stored, .older: break
@@ -93,7 +93,7 @@ struct LinkReceiver {
                 }
             case .deleted(let topic, let stamp):
                 store.remove(topic, stamp: stamp, wall: wall) {
-                    _ = shard.persistence?.deleteRetained(topic, stamp: $0, existed: $1)
+                    _ = shard.retainedRecorder?.deleteRetained(topic, stamp: $0, existed: $1)
                 }
                 shard.retained.trimTombstones()
             }

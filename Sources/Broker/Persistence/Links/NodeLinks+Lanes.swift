@@ -159,7 +159,7 @@ extension NodeLinks {
             guard isStored else { return }
             _ = mesh.post(StateBatch.retainedStored.signal, to: peer.slot, lane: .state, association: peer.association)
         }
-        if let persistence = shard.persistence { persistence.whenCommitted(confirm) } else { confirm(true) }
+        if let commits = shard.commits { commits.whenCommitted(confirm) } else { confirm(true) }
     }
 
     /// What came from the node in that slot is not what it should be. Any thread.

@@ -53,6 +53,12 @@ final class CommandWriter {
         if commands.count > 8 << 20 { context.congestion.isLogBehind = true }
     }
 
+    /// Appends a command under the session's epoch, if the session is persistent.
+    @inline(__always)
+    func append(for session: Session, _ command: (_ epoch: UInt64) -> Command) {
+        if session.isPersistent, let held = HeldSession.of(session) { append(command(held.epoch)) }
+    }
+
     /// Joins neighbouring positions into one command.
     /// - Parameter isUrgent: the leader has more for the session, which waits for this.
     func acknowledge(_ position: UInt64, of session: HeldSession, isUrgent: Bool) {

@@ -19,31 +19,35 @@ final class UnroutedRouter {
 
     private let unrouted: UnroutedQueue
     private let reader: StoreReader
-    private unowned let side: PersistentShard
+    private let logs: ShardLogs
+    private let gate: StorageGate
+    private let committer: TickCommitter
     private var phase = Phase.idle
 
-    init(_ unrouted: UnroutedQueue, side: PersistentShard) {
+    init(_ unrouted: UnroutedQueue, logs: ShardLogs, gate: StorageGate, committer: TickCommitter) {
         self.unrouted = unrouted
-        self.side = side
+        self.logs = logs
+        self.gate = gate
+        self.committer = committer
         reader = StoreReader(unrouted.store)
     }
 
-    /// Schedules a step, if none is under way. At the end of a tick in which ``PersistentShard/canRouteUnrouted`` holds.
+    /// Schedules a step, if none is under way. At the end of a tick in which ``StorageGate/canRouteUnrouted`` holds.
     func schedule() {
         guard phase == .idle else { return }
         phase = .busy
-        side.core.scheduler.resume { [self] in step() }
+        logs.shard.scheduler.resume { [self] in step() }
     }
 
     func timerTick() { if phase == .backingOff { phase = .idle } }
 
     private func step() {
-        guard side.canRouteUnrouted, let queue = unrouted.queue else { return phase = .idle }
+        guard gate.canRouteUnrouted, let queue = unrouted.queue else { return phase = .idle }
         var effects: StorageEffect = []
         var end: UInt64?
         var bytes = 0
         // No message overtakes an earlier broadcast, and the queue of broadcasts refuses none.
-        let queuing = exchange(&side.context.congestion.queuing, with: .always)
+        let queuing = exchange(&logs.context.congestion.queuing, with: .always)
         let outcome = reader.read(queue, limit: Self.maxMessages) { stored in
             let effect = route(stored.body)
             guard !effect.contains(.noRoom) else { return false }
@@ -52,19 +56,19 @@ final class UnroutedRouter {
             bytes += stored.body.count
             return bytes < Self.maxBytes
         }
-        side.context.congestion.queuing = queuing
-        side.writer.releaseBroadcasts()
+        logs.context.congestion.queuing = queuing
+        logs.writer.releaseBroadcasts()
         var isUnreadable = false
         switch outcome {
         case .end, .more, .pending: break
         case .failed: isUnreadable = true
         case .damaged(let position):
-            side.context.counters.storageLost.add(1)
+            logs.context.counters.storageLost.add(1)
             end = position + 1
         }
         unrouted.isUnreadable.store(isUnreadable, ordering: .relaxed)
         guard let end else { return phase = .backingOff }
-        side.whenCommitted(effects) { [self] isCommitted in
+        committer.whenCommitted(effects) { [self] isCommitted in
             phase = isCommitted && remove(before: end) ? .idle : .backingOff
         }
     }
@@ -72,25 +76,25 @@ final class UnroutedRouter {
     /// Live subscribers and rules have had the message already.
     private func route(_ body: Bytes) -> StorageEffect {
         guard let message = StoredMessageCodec.decode(body) else {
-            side.context.counters.storageLost.add(1)
+            logs.context.counters.storageLost.add(1)
             return []
         }
         let publisher = message.makePublisher()
         defer { withExtendedLifetime(publisher) {} }
         var view = message.view
         view.publisher = publisher
-        let route = side.core.routes.route(for: view.topic).takeUnretainedValue()
+        let route = logs.shard.routes.route(for: view.topic).takeUnretainedValue()
         var effects: StorageEffect = []
-        if route.hasStoredSubscribers(qos: view.traits.qos, side.context.settings) {
-            effects = side.publish(view, group: nil)
+        if route.hasStoredSubscribers(qos: view.traits.qos, logs.context.settings) {
+            effects = logs.publish(view, group: nil)
         }
-        for group in route.groups where group.hasStored { effects.formUnion(side.publish(view, group: group.group)) }
+        for group in route.groups where group.hasStored { effects.formUnion(logs.publish(view, group: group.group)) }
         return effects
     }
 
     private func remove(before end: UInt64) -> Bool {
         do throws(StorageError) { try unrouted.remove(0..<end) } catch {
-            side.context.lines.warning(
+            logs.context.lines.warning(
                 "Cannot remove routed messages from the WAL; they may be delivered again.",
                 metadata: ["error": "\(error)"])
             return false

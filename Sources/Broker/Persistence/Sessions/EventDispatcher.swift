@@ -13,7 +13,7 @@ struct EventDispatcher {
         var (dispatcher, input) = (EventDispatcher(side: side), StoredReader(events))
         while !input.isAtEnd {
             guard let event = ShardEvent(&input) else {
-                return side.context.lines.log(.error, "Cannot read an event of the session log.")
+                return side.logs.context.lines.log(.error, "Cannot read an event of the session log.")
             }
             dispatcher.handle(event)
         }
@@ -24,7 +24,7 @@ struct EventDispatcher {
     private mutating func message(_ note: QueueNote) -> FedMessage? {
         if decoded == nil {
             decoded = FedMessage(
-                body, note, withPublisher: side.core.rules.events.needsPublisher, sharing: side.largeMessages)
+                body, note, withPublisher: side.logs.shard.rules.events.needsPublisher, sharing: side.largeMessages)
         }
         return decoded
     }
@@ -32,7 +32,7 @@ struct EventDispatcher {
     private static func reason(_ code: UInt8) -> DropReason { DropReason(rawValue: Int(code)) ?? .sessionReplaced }
 
     private mutating func handle(_ event: ShardEvent) {
-        let (holder, shard): (SessionHolder, Shard) = (side.holder, side.core)
+        let (holder, shard): (SessionHolder, Shard) = (side.holder, side.logs.shard)
         switch event {
         case .body(let bytes): (body, decoded) = (bytes, nil)
         case .deliver(let epoch, let connection, let position, let note):
@@ -49,10 +49,10 @@ struct EventDispatcher {
             session.statistics.enqueued += Int(enqueued)
             if session.retainedBacklog.hasOthers { shard.delivery.sendQueued(of: session) }
         case .confirmed(let batch):
-            side.holds.confirmedBatch = batch
-            side.writer.broadcasts.confirm(through: batch)
-            side.writer.releaseBroadcasts()
-        case .unrouted(let batch): side.holds.firstUnroutedBatch = batch
+            side.logs.holds.confirmedBatch = batch
+            side.logs.writer.broadcasts.confirm(through: batch)
+            side.logs.writer.releaseBroadcasts()
+        case .unrouted(let batch): side.logs.holds.firstUnroutedBatch = batch
         case .members(let group, let members): shard.groups.setStoredMembers(members, of: group)
         case .relayed(let client, let note):
             guard let queued = message(note)?.queued(note) else { return shard.counters.storageLost.add(1) }
@@ -64,7 +64,7 @@ struct EventDispatcher {
         case .granted(let epoch, let image): holder.granted(epoch: epoch, image)
         case .grantedDelayed(let value):
             if let delayed = DelayedRecord.decode(value) {
-                side.node.delayed.restore([delayed])
+                side.logs.node.delayed.restore([delayed])
             } else {
                 shard.counters.storageLost.add(1)
             }
@@ -92,7 +92,7 @@ struct EventDispatcher {
         case .unassigned(let name):
             guard let message = StoredMessageCodec.decode(body)?.makeMessage() else { return }
             let group = SharedFilter("$share/" + String(decoding: name, as: UTF8.self)).flatMap(
-                side.node.router.sharedGroup)
+                side.logs.node.router.sharedGroup)
             shard.groups.redispatch(message, to: group?.withoutStored)
         case .discarded(let count, let reason): shard.counters.countDropped(Self.reason(reason), Int(count))
         case .welcomed:
@@ -101,8 +101,8 @@ struct EventDispatcher {
         case .fenced:
             holder.fenced()
             side.drain.removeAll()
-            side.holds.abandonUnconfirmed(through: side.writer.lastBatch)
-            side.abandonQueuedBroadcasts()
+            side.logs.holds.abandonUnconfirmed(through: side.logs.writer.lastBatch)
+            side.committer.abandonQueuedBroadcasts()
         }
     }
 }

@@ -11,21 +11,21 @@ final class LeaderLoss {
     /// Timer ticks for which an unfit node waits to be fenced, so that other nodes publish its clients' wills.
     private static let fenceTicks = 1
 
-    private unowned let holder: SessionHolder
-    private unowned let shard: Shard
+    private let logs: ShardLogs
+    private let holder: SessionHolder
     /// The epochs of the disconnected sessions; nil while the log is available.
     private var disconnected: [UInt64]?
     private var unfitTicks = 0
 
-    init(holder: SessionHolder, shard: Shard) {
+    init(_ logs: ShardLogs, holder: SessionHolder) {
+        self.logs = logs
         self.holder = holder
-        self.shard = shard
     }
 
     func timerTick(_ state: SessionLogState, isUnfit: Bool) {
         unfitTicks = isUnfit ? unfitTicks + 1 : 0
         if state.contains(.cutOff) || unfitTicks > Self.fenceTicks {
-            for connection in shard.connections where connection.state == .connected {
+            for connection in logs.shard.connections where connection.state == .connected {
                 connection.close(reason: Self.reason, code: .useAnotherServer)
             }
         }
@@ -47,9 +47,9 @@ final class LeaderLoss {
     private func restartExpiry() {
         for epoch in disconnected.take() ?? [] {
             guard let session = holder.sessions[epoch], session.connection == nil else { continue }
-            session.leftAt = shard.context.wall
+            session.leftAt = logs.shard.context.wall
             holder.save(session)
-            shard.sessions.beginExpiry(of: session)
+            logs.shard.sessions.beginExpiry(of: session)
         }
     }
 }

@@ -20,17 +20,14 @@ final class QueueDrain {
     /// Milliseconds for which a queue's progress is remembered, since a new leader feeds it again.
     private static let memory: Int64 = 60_000
 
-    private let writer: CommandWriter
-    private let router: Router
-    private unowned let shard: Shard
+    private let logs: ShardLogs
     /// At most a window of each ended session.
     private var items: Deque<Item> = []
     private var progress: [UInt64: (next: UInt64, at: Int64)] = [:]
 
-    init(writer: CommandWriter, router: Router, shard: Shard) {
-        (self.writer, self.router) = (writer, router)
-        self.shard = shard
-    }
+    init(_ logs: ShardLogs) { self.logs = logs }
+
+    private var shard: Shard { logs.shard }
 
     func add(_ item: Item) {
         guard item.position >= progress[item.epoch]?.next ?? 0 else { return }
@@ -52,12 +49,12 @@ final class QueueDrain {
         while let item = items.first {
             // Like a publisher, this waits for a sink that is full. A full disk needs the room more.
             let demand = PublishAdmission.Demand(rules: shard.rules.events.sets[.deliveryDropped])
-            if shard.admission.obstacle(to: demand) != nil, !writer.client.state.contains(.diskFull) {
+            if shard.admission.obstacle(to: demand) != nil, !logs.writer.client.state.contains(.diskFull) {
                 return shard.scheduler.postpone { [unowned self] in run() }
             }
             items.removeFirst()
             dispose(of: item)
-            writer.append(.acknowledge(epoch: item.epoch, item.position..<item.position + 1))
+            logs.writer.append(.acknowledge(epoch: item.epoch, item.position..<item.position + 1))
         }
     }
 
@@ -71,6 +68,6 @@ final class QueueDrain {
         guard fed.message.traits.expiresAt > shard.context.wall else {
             return shard.drops.dropped(fed.queued(item.note), clientID: item.clientID, reason: .expired)
         }
-        shard.groups.redispatch(fed.message, to: router.sharedGroup(shared))
+        shard.groups.redispatch(fed.message, to: logs.node.router.sharedGroup(shared))
     }
 }

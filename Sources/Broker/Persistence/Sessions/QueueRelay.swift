@@ -11,16 +11,16 @@ final class QueueRelay {
     private static let timeout: Int64 = 10_000
     private static let dropReason = DropReason.sessionReplaced
 
+    private let logs: ShardLogs
     private let context: ShardContext
-    private let client: SessionLogClient
-    private let delivery: Delivery
     private var received: [ByteString: (messages: [QueuedMessage], at: Int64)] = [:]
 
-    init(client: SessionLogClient, delivery: Delivery, context: ShardContext) {
-        self.context = context
-        self.client = client
-        self.delivery = delivery
+    init(_ logs: ShardLogs) {
+        self.logs = logs
+        context = logs.context
     }
+
+    func removeAll() { received = [:] }
 
     /// Messages of shared groups stay in the queue, and go to other members.
     func send(queueOf session: Session, to holder: Holder) {
@@ -38,7 +38,7 @@ final class QueueRelay {
             let relay = Relay(
                 events.bytes, count: count, to: holder, from: context.index, dropReason: UInt8(Self.dropReason.rawValue)
             )
-            if !client.send(relay) { context.counters.countDropped(Self.dropReason, count) }
+            if !logs.writer.client.send(relay) { context.counters.countDropped(Self.dropReason, count) }
             events.removeAll()
             count = 0
         }
@@ -53,7 +53,7 @@ final class QueueRelay {
     func restore(queueOf session: Session) {
         guard !received.isEmpty else { return }
         for message in received.removeValue(forKey: ByteString(session.clientID))?.messages ?? [] {
-            delivery.enqueue(message, in: session)
+            logs.shard.delivery.enqueue(message, in: session)
         }
     }
 

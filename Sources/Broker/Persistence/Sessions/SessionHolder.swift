@@ -7,7 +7,7 @@ import Topics
 
 /// The sessions that the log has granted to one shard: builds them, records their changes, and gives them up. Every
 /// session has a holder, which runs its timers, so the machine needs no clock. Confined to its shard. [ADR-0013]
-final class SessionHolder {
+final class SessionHolder: SessionRecording, SessionOwnership {
     /// The `reason` of `client.disconnected` for a connection that ended with its node.
     private static let lostReason = "node_down"
     /// Milliseconds in which the nodes' facts show whether any of them still reaches a fenced node.
@@ -15,13 +15,12 @@ final class SessionHolder {
 
     let unverified: UnverifiedTasks
 
+    private let logs: ShardLogs
     private let context: ShardContext
     private let writer: CommandWriter
     private let requests: SessionRequests
     private let sender: SessionSender
     private let relay: QueueRelay
-    private unowned let node: PersistentNode
-    private unowned let shard: Shard
     private(set) var sessions: [UInt64: Session] = [:]
     /// Grants that wait for another session of the client to end or to arrive.
     private var postponed: Set<UInt64> = []
@@ -30,16 +29,18 @@ final class SessionHolder {
     /// Those of them whose `client.disconnected` another node has raised.
     private var reportedLost: Set<ObjectIdentifier> = []
 
-    init(
-        writer: CommandWriter, requests: SessionRequests, sender: SessionSender, relay: QueueRelay,
-        node: PersistentNode, shard: Shard
-    ) {
-        (self.writer, self.requests, self.sender, context) = (writer, requests, sender, shard.context)
+    init(_ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay) {
+        self.logs = logs
+        context = logs.context
+        writer = logs.writer
+        self.requests = requests
+        self.sender = sender
         self.relay = relay
-        self.node = node
-        self.shard = shard
         unverified = UnverifiedTasks(client: writer.client)
     }
+
+    private var node: PersistentNode { logs.node }
+    private var shard: Shard { logs.shard }
 
     func removeAll() {
         sessions = [:]
@@ -85,6 +86,22 @@ final class SessionHolder {
         writer.append(.update(epoch: held.epoch, status, record: SessionRecord(session).encoded))
     }
 
+    func save(_ subscription: Subscription, of session: Session) -> Bool {
+        guard session.isPersistent else { return true }
+        guard !logs.state.refusesWrites else {
+            context.counters.storageRefused.add(1)
+            return false
+        }
+        writer.append(for: session) { .subscribe(epoch: $0, StoredSubscription(subscription)) }
+        session.writer?.awaitRouting()
+        logs.holds.hasSubscribed = true
+        return true
+    }
+
+    func forget(_ subscription: Subscription, of session: Session) {
+        writer.append(for: session) { .unsubscribe(epoch: $0, filter: Array(subscription.filter.utf8)) }
+    }
+
     func delete(_ session: Session) {
         reportedLost.remove(ObjectIdentifier(session))
         guard let held = release(session) else { return }
@@ -111,6 +128,17 @@ final class SessionHolder {
         guard let held = HeldSession.of(session) else { return nil }
         (sessions[held.epoch], session.registration) = (nil, nil)
         return held
+    }
+
+    // MARK: Ownership
+
+    var mayHaveLostSessions: Bool { unverified.isUnverified || logs.hasPeers && context.hasJustResumed }
+
+    func ifStillHeld(_ session: Session, run task: @escaping () -> Void) {
+        guard let held = HeldSession.of(session), unverified.isUnverified, !context.isDraining else {
+            return task()
+        }
+        unverified.add(epoch: held.epoch, task)
     }
 
     func mayBeServedElsewhere(_ session: Session) -> Bool {

@@ -5,7 +5,7 @@ import Sessions
 import Topics
 
 /// The connections of one shard that wait for the log to grant their session. Confined to its shard. [ADR-0013]
-final class SessionRequests {
+final class SessionRequests: SessionGranting {
     /// Milliseconds that a holder gets to close its connection and hand the session over.
     private static let handOverTimeout: Int64 = 1000
     /// Milliseconds after which a client that needs no stored session is accepted without the log.
@@ -26,26 +26,45 @@ final class SessionRequests {
         init(_ attach: Attach, now: Int64) { (self.attach, since, nextAttempt) = (attach, now, now) }
     }
 
+    private let logs: ShardLogs
     private let context: ShardContext
     private let writer: CommandWriter
     private let registry: ClientRegistry
-    private unowned let shard: Shard
     private var requests: [ByteString: Request] = [:]
     private var isPolling = false
 
-    init(writer: CommandWriter, registry: ClientRegistry, shard: Shard) {
-        (self.writer, self.registry, context) = (writer, registry, shard.context)
-        self.shard = shard
+    init(_ logs: ShardLogs) {
+        self.logs = logs
+        context = logs.context
+        writer = logs.writer
+        registry = logs.node.registry
     }
+
+    private var shard: Shard { logs.shard }
 
     func removeAll() { requests = [:] }
 
     /// Whether the client can do with a session that the log does not know.
-    func isClean(_ packet: ConnectPacket) -> Bool {
+    private func isClean(_ packet: ConnectPacket) -> Bool {
         packet.cleanStart && context.settings.expiryInterval(of: packet) == 0
     }
 
-    func add(_ client: any SessionClient, _ packet: ConnectPacket) {
+    func refusal(of packet: ConnectPacket) -> ReasonCode? {
+        logs.state.contains(.unavailable) && !isClean(packet) ? .serverUnavailable : nil
+    }
+
+    func mayCreateSession(for packet: ConnectPacket) -> Bool {
+        isClean(packet)
+            && (!logs.state.isSuperset(of: [.served, .hasPeers])
+                || !logs.state.isDisjoint(with: [.unavailable, .upgrading, .diskFull]))
+    }
+
+    func requestSession(for client: any SessionClient, _ packet: ConnectPacket) -> ReasonCode? {
+        guard !logs.state.contains(.diskFull) || logs.hasPeers || context.settings.expiryInterval(of: packet) == 0
+        else {
+            context.counters.storageRefused.add(1)
+            return .quotaExceeded
+        }
         var attach = Attach(
             client: Array(packet.clientID.utf8), owner: client.owner.map { Array($0.utf8) }, shard: UInt8(context.index)
         )
@@ -56,6 +75,7 @@ final class SessionRequests {
         request.waiting.append((client, packet))
         if request.waiting.count == 1 { advance(request, key) }
         schedulePoll()
+        return nil
     }
 
     /// Asks for the session of a client that was accepted without the log. It loses to a later connection elsewhere.

@@ -3,15 +3,15 @@ import MQTTCodec
 import Sessions
 
 /// Sends persistent sessions' clients what the leader feeds, and reports their acknowledgements. Confined to its shard.
-final class SessionSender {
+final class SessionSender: QueueSending, AcknowledgementRecording {
+    private let logs: ShardLogs
     private let context: ShardContext
     private let writer: CommandWriter
-    private let delivery: Delivery
-    private let drops: DropReporter
-    private let rules: RuleEvents
 
-    init(writer: CommandWriter, delivery: Delivery, drops: DropReporter, rules: RuleEvents, context: ShardContext) {
-        (self.writer, self.delivery, self.drops, self.rules, self.context) = (writer, delivery, drops, rules, context)
+    init(_ logs: ShardLogs) {
+        self.logs = logs
+        context = logs.context
+        writer = logs.writer
     }
 
     /// Takes a fed message, unless it is for another connection or has been fed by an earlier leader.
@@ -20,7 +20,9 @@ final class SessionSender {
     ) {
         guard connection == held.connection, position >= held.fedBelow, let client = session.writer else { return }
         held.fedBelow = position + 1
-        if message.message.traits.isRetained { delivery.noteFed(retained: message.message.header.id, to: session) }
+        if message.message.traits.isRetained {
+            logs.shard.delivery.noteFed(retained: message.message.header.id, to: session)
+        }
         if !held.skipped.isEmpty, held.skipped.remove(position) != nil { return }
         // A retained message that has not been queued yet must not follow a later message of its topic.
         if session.retainedBacklog.hasOthers, !message.isRetained {
@@ -31,11 +33,11 @@ final class SessionSender {
             // A message that is sent as it is published is in time, even with an expiry interval of 0. [MQTT-3.3.2-5]
             let traits = message.message.traits
             transmit(
-                entry, session, held, client,
+                entry, session, held, client, on: logs.shard,
                 mayExpire: traits.expiresAt > traits.receivedAt || context.wall - traits.receivedAt > 500)
         } else {
             held.buffer.append(entry)
-            delivery.sendQueued(of: session)
+            logs.shard.delivery.sendQueued(of: session)
         }
     }
 
@@ -45,17 +47,20 @@ final class SessionSender {
     }
 
     /// Sends while the client has room. QoS 0 does not wait for the window. [MQTT-4.4.0-1] [MQTT-3.3.4-10]
-    func sendQueued(of session: Session, _ held: HeldSession, to client: PacketWriter) {
+    func sendQueued(of session: Session, to client: PacketWriter) {
+        guard let held = HeldSession.of(session) else { return }
+        // Each read of the reference retains it. [ADR-0016]
+        let shard: Shard = logs.shard
         while client.hasRoom(for: held.buffer.first?.message.message.byteCount ?? 1), !client.isClosed {
             if let retained = session.retainedBacklog.popUnacknowledged() {
-                delivery.transmit(QueuedMessage(retained), session: session, writer: client)
+                shard.delivery.transmit(QueuedMessage(retained), session: session, writer: client)
             } else if let entry = held.buffer.first, canSend(entry, session, client),
                 !precedes(session.queue.firstUnacknowledged, entry)
             {
                 held.buffer.removeFirst()
-                transmit(entry, session, held, client, mayExpire: true)
+                transmit(entry, session, held, client, on: shard, mayExpire: true)
             } else if let queued = session.queue.popFirstUnacknowledged() {
-                delivery.transmit(queued, session: session, writer: client)
+                shard.delivery.transmit(queued, session: session, writer: client)
             } else {
                 break
             }
@@ -82,7 +87,7 @@ final class SessionSender {
         )
         while room.messages > 0, room.bytes > 0, let retained = session.retainedBacklog.popOther() {
             guard retained.message.traits.expiresAt > context.wall else {
-                drops.dropped(QueuedMessage(retained), session: session, reason: .expired)
+                logs.shard.drops.dropped(QueuedMessage(retained), session: session, reason: .expired)
                 continue
             }
             writer.append(encoding: { StoredMessageCodec.append(retained.message.view, to: $0) }) {
@@ -95,7 +100,8 @@ final class SessionSender {
     }
 
     private func transmit(
-        _ entry: HeldSession.Entry, _ session: Session, _ held: HeldSession, _ client: PacketWriter, mayExpire: Bool
+        _ entry: HeldSession.Entry, _ session: Session, _ held: HeldSession, _ client: PacketWriter, on shard: Shard,
+        mayExpire: Bool
     ) {
         let (queued, position, identifier) = (
             entry.message, entry.position, HeldSession.packetIdentifier(entry.position)
@@ -105,7 +111,7 @@ final class SessionSender {
         // A message that may have been sent does not expire. [MQTT-4.3.3-7]
         guard isDuplicate || !mayExpire || queued.message.traits.expiresAt > context.wall else {
             acknowledged(position, of: held)
-            return drops.dropped(queued, session: session, reason: .expired)
+            return shard.drops.dropped(queued, session: session, reason: .expired)
         }
         defer { withExtendedLifetime(queued.message) {} }
         let view = queued.message.view
@@ -116,17 +122,17 @@ final class SessionSender {
                 identifiers: queued.identifiers)
         else {
             acknowledged(position, of: held)
-            return drops.dropped(queued, session: session, reason: .tooLarge)
+            return shard.drops.dropped(queued, session: session, reason: .tooLarge)
         }
         held.sentBelow = max(held.sentBelow, position + 1)
         session.inflight.add(
             queued.message, qos: queued.qos, isRetained: queued.isRetained, identifiers: queued.identifiers,
             identifier: identifier, position: position)
         session.statistics.delivered += 1
-        guard rules.wantsDelivered else { return }
+        guard shard.rules.events.wantsDelivered else { return }
         let traits = DeliveryTraits(
             qos: queued.qos, isRetained: queued.isRetained, identifier: queued.identifiers.first)
-        rules.messageDelivered(view, as: traits, session: session)
+        shard.rules.events.messageDelivered(view, as: traits, session: session)
     }
 
     func acknowledged(_ position: UInt64, of held: HeldSession) {
@@ -134,8 +140,20 @@ final class SessionSender {
         writer.acknowledge(position, of: held, isUrgent: held.unfed > 0 || !held.hasReadAhead)
     }
 
-    func takeUnsent(_ identifier: UInt16, qos: UInt8, of held: HeldSession) -> UInt64? {
-        guard
+    func acknowledged(position: UInt64, of session: Session) {
+        if let held = HeldSession.of(session) { acknowledged(position, of: held) }
+    }
+
+    func received(_ identifier: UInt16, position: UInt64, of session: Session) {
+        writer.append(for: session) { .received(epoch: $0, identifier: identifier, position: position) }
+    }
+
+    func completed(_ identifier: UInt16, of session: Session) {
+        writer.append(for: session) { .completed(epoch: $0, identifier: identifier) }
+    }
+
+    func takeUnsent(_ identifier: UInt16, qos: UInt8, of session: Session) -> UInt64? {
+        guard let held = HeldSession.of(session),
             let index = held.resend.firstIndex(where: {
                 HeldSession.packetIdentifier($0.position) == identifier && $0.qos == qos
             })

@@ -5,7 +5,7 @@ import Topics
 
 /// Moves shared groups' messages from offline persistent sessions to online members, in steps that the leader paces. A
 /// message's removal and its new publication are in one batch. Confined to its shard.
-final class SharedBacklogMover {
+final class SharedBacklogMover: SharedBacklogMoving {
     /// Milliseconds after which a request is repeated, because a new leader does not know it.
     private static let requestTimeout: Int64 = 2000
 
@@ -30,21 +30,28 @@ final class SharedBacklogMover {
         }
     }
 
-    private unowned let side: PersistentShard
+    private let logs: ShardLogs
+    private let holder: SessionHolder
+    private let committer: TickCommitter
     private let context: ShardContext
     /// By epoch.
     private var passes: [UInt64: Pass] = [:]
     private var lastToken: UInt64 = 0
 
-    init(side: PersistentShard) {
-        self.side = side
-        context = side.context
+    init(_ logs: ShardLogs, holder: SessionHolder, committer: TickCommitter) {
+        self.logs = logs
+        self.holder = holder
+        self.committer = committer
+        context = logs.context
     }
 
-    func begin(_ session: Session, _ held: HeldSession) {
+    func removeAll() { passes = [:] }
+
+    func passOnSharedBacklog(of session: Session) {
+        guard let held = HeldSession.of(session) else { return }
         if let pass = passes[held.epoch], isValid(pass) { return pass.repeats = true }
         let pass = Pass(session, held)
-        pass.awaitedBatch = side.writer.lastBatch
+        pass.awaitedBatch = logs.writer.lastBatch
         passes[held.epoch] = pass
         advance(pass)
     }
@@ -53,13 +60,13 @@ final class SharedBacklogMover {
 
     /// The session is on this shard, and has been offline since the pass began.
     private func isValid(_ pass: Pass) -> Bool {
-        side.holder.sessions[pass.held.epoch] === pass.session && pass.held.connection == pass.connection
+        holder.sessions[pass.held.epoch] === pass.session && pass.held.connection == pass.connection
     }
 
     private func advance(_ pass: Pass) {
         guard passes[pass.held.epoch] === pass else { return }
         guard isValid(pass) else { return passes[pass.held.epoch] = nil }
-        guard side.holds.confirmedBatch >= pass.awaitedBatch,
+        guard logs.holds.confirmedBatch >= pass.awaitedBatch,
             pass.request.map({ context.now - $0.sentAt >= Self.requestTimeout }) ?? true
         else { return }
         if pass.position == .max {
@@ -72,7 +79,7 @@ final class SharedBacklogMover {
             epoch: pass.held.epoch, token: lastToken, from: position, maxMessages: context.settings.queueLimits.messages
         )
         pass.position = position
-        pass.request = side.writer.client.send(request) ? (lastToken, context.now) : nil
+        pass.request = logs.writer.client.send(request) ? (lastToken, context.now) : nil
     }
 
     private func pass(epoch: UInt64, token: UInt64) -> Pass? {
@@ -82,34 +89,34 @@ final class SharedBacklogMover {
     func receive(_ fed: FedMessage?, _ note: QueueNote, position: UInt64, epoch: UInt64, token: UInt64) {
         guard let pass = pass(epoch: epoch, token: token) else { return }
         // The log might take the removal and refuse the message. The timer asks again.
-        let state = side.writer.client.state
+        let state = logs.writer.client.state
         guard !state.refusesWrites, !state.contains(.behind) else { return pass.request = nil }
         pass.position = position + 1
         // QoS 1 moves even if it counts as sent, as all that was fed to a lost node does. The client may have a QoS 2
         // message that was sent. [MQTT-4.8.2-5]
         guard note.qos == 1 || position >= pass.held.sentBelow, let fed,
             let filter = fed.target.flatMap({ SharedFilter(String(decoding: $0.sharedFilter, as: UTF8.self)) }),
-            let group = side.node.router.sharedGroup(filter), group.hasOnlineMember
+            let group = logs.node.router.sharedGroup(filter), group.hasOnlineMember
         else { return }
         if position < pass.held.sentBelow { pass.held.resend.removeAll { $0.position == position } }
-        side.writer.append(.acknowledge(epoch: epoch, position..<position + 1))
+        logs.writer.append(.acknowledge(epoch: epoch, position..<position + 1))
         guard fed.message.traits.expiresAt > context.wall else {
-            return side.core.drops.dropped(fed.queued(note), session: pass.session, reason: .expired)
+            return logs.shard.drops.dropped(fed.queued(note), session: pass.session, reason: .expired)
         }
         // If another node has taken the session meanwhile, neither command counts.
-        side.writer.flowEpoch = epoch
-        side.core.groups.redispatch(fed.message, to: group)
-        side.writer.flowEpoch = 0
+        logs.writer.flowEpoch = epoch
+        logs.shard.groups.redispatch(fed.message, to: group)
+        logs.writer.flowEpoch = 0
     }
 
     func endStep(next: UInt64, epoch: UInt64, token: UInt64) {
         guard let pass = pass(epoch: epoch, token: token) else { return }
-        let hasMoved = !side.writer.commands.isEmpty && next != .max
+        let hasMoved = !logs.writer.commands.isEmpty && next != .max
         pass.position = next
         pass.request = nil
         pass.awaitedBatch = .max
-        side.whenCommitted { [unowned self] isCommitted in
-            pass.awaitedBatch = isCommitted && hasMoved ? 0 : side.writer.lastBatch
+        committer.whenCommitted { [unowned self] isCommitted in
+            pass.awaitedBatch = isCommitted && hasMoved ? 0 : logs.writer.lastBatch
             if hasMoved { advance(pass) }
         }
     }

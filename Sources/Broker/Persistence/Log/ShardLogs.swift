@@ -1,0 +1,49 @@
+import Buffers
+import Replication
+import Storage
+
+/// One shard's access to the session log and to the node's own WAL, which all components of its ``PersistentShard``
+/// share. Confined to its shard.
+final class ShardLogs: MessageQueuing {
+    let context: ShardContext
+    /// Outlives the shard's thread.
+    unowned(unsafe) let node: PersistentNode
+    let writer: CommandWriter
+    let holds = OutputHolds()
+    /// The owner, whose components retain those of the persistence. Set before the first tick.
+    unowned(unsafe) var shard: Shard!
+    /// Nil with `durability: none`.
+    var local: LocalWrites?
+
+    init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
+        self.context = context
+        self.node = node
+        writer = CommandWriter(client: client, strategy: node.router.strategy, context: context)
+    }
+
+    /// A node without peers does not wait for the log to announce its own full disk.
+    var state: SessionLogState {
+        let state = writer.client.state
+        return node.isDiskFull && !state.contains(.hasPeers) ? state.union(.diskFull) : state
+    }
+
+    var hasPeers: Bool { state.contains(.hasPeers) }
+
+    /// See ``DelayedRecording/requiredEpoch``.
+    var requiredEpoch: UInt64 {
+        state.intersection([.hasPeers, .lacksFlowCommands]) == .hasPeers ? writer.flowEpoch : 0
+    }
+
+    /// Nil while no rule has a sink with a disk buffer.
+    var journal: RowJournal? { shard.rules.pending.storesRows ? local?.journal : nil }
+
+    func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect { writer.publish(message, group: group) }
+
+    func routeLater(_ message: MessageView) -> StorageEffect {
+        guard let unrouted = node.unrouted else { return [] }
+        do throws(StorageError) {
+            local?.follow(try unrouted.append(message))
+            return .written
+        } catch { return writer.refuse(isTemporary: error != .tooLarge) }
+    }
+}
