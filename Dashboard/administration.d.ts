@@ -84,7 +84,7 @@ interface NodeListener {
   node: string;
   bind: string;
   status: ListenerStatus;
-  /** Absent for a node of version 0.3, and so are the details. */
+  /** Absent in a summary by type, and so are the details. */
   login?: NodeLogin;
   details?: ListenerDetails;
 }

@@ -9,8 +9,6 @@ private struct ModelCluster {
     var disks: [String: [String: FileEntry]] = [:]
     var leaving: Set<String> = []
     var copies: Int? = 2
-    /// The nodes that run 0.3.
-    var old: Set<String> = []
     /// The nodes that have never run the archive.
     var uninformed: Set<String> = []
     /// By node, the number of cores that it still believes in.
@@ -30,7 +28,7 @@ private struct ModelCluster {
         state.configuredCopies = copies
         report.archives = uninformed.contains(node) ? [:] : ["flow": state]
         let cores = staleCores[node] ?? disks.keys.count { $0.hasPrefix("c") }
-        report.defaultCopies = old.contains(node) ? nil : CopyCount.standard(voters: cores)
+        report.defaultCopies = CopyCount.standard(voters: cores)
         report.isLeaving = leaving.contains(node)
         report.setFiles((disks[node] ?? [:]).values.sorted { $0.name < $1.name })
         return report
@@ -44,12 +42,7 @@ private struct ModelCluster {
         let reports = disks.keys.sorted().map(report)
         var hasChanged = false
         for own in reports {
-            let peers = reports.filter { $0.node != own.node && ($0.isCore || own.isCore) }.map { report in
-                // 0.3 takes no number from its peers.
-                var report = report
-                if old.contains(own.node) { (report.archives, report.defaultCopies) = (own.archives, nil) }
-                return CopyPlanner.Peer(report)
-            }
+            let peers = reports.filter { $0.node != own.node && ($0.isCore || own.isCore) }.map { CopyPlanner.Peer($0) }
             let plan = CopyPlanner(own: own, peers: peers, coreCount: reports.count(where: \.isCore)).plan(own.files)
             for send in plan.sends {
                 #expect(send.target.hasPrefix("c"))
@@ -139,16 +132,6 @@ private struct ModelCluster {
         #expect(try cluster.settle() == [copies])
         cluster.disks["c1"] = [:]
         #expect(try cluster.settle() == [copies])
-    }
-
-    @Test func `the default stays 2 until no core runs 0.3`() throws {
-        var cluster = try ModelCluster.writing(cores: 5)
-        cluster.old = ["c2", "c4"]
-        #expect(try cluster.settle() == [2])
-        cluster.old = []
-        #expect(try cluster.settle() == [3])
-        cluster.old = ["c2"]
-        #expect(try cluster.settle().isSubset(of: [2, 3]))
     }
 
     @Test(arguments: [3, 7])

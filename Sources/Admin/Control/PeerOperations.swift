@@ -49,9 +49,6 @@ struct PeerOperations: Sendable {
         }
     }
 
-    /// What a node of any release answers to an operation that it does not have.
-    static func refusal(ofUnknown operation: String) -> String { "it runs a version without \(operation)" }
-
     private static func answer(
         _ request: [UInt8], _ operations: [String: any AnyControlOperation], _ plane: ControlPlane
     ) -> Result<[UInt8], MeshError> {
@@ -60,7 +57,7 @@ struct PeerOperations: Sendable {
         do throws(ControlError) {
             let header = try ControlJSON.decode(Header.self, from: Array(parts[0]))
             guard let operation = operations[header.operation] else {
-                return .failure(.refused(refusal(ofUnknown: header.operation)))
+                return .failure(.refused("it runs a version without \(header.operation)"))
             }
             return .success([1] + (try operation.run(json: Array(parts[1]), on: plane, node: nil, as: header.caller)))
         } catch let failure {

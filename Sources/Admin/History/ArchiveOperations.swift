@@ -12,7 +12,7 @@ package enum ArchiveOperations {
         package var ends: [ArchivePosition]?
         /// Nil for the oldest row first.
         package var order: ArchiveOrder?
-        /// Set for an ``ArchiveSummary``; a node of version 0.3 lists the rows instead.
+        /// Set for an ``ArchiveSummary``.
         var breaks: [ArchivePosition]?
         /// By node; nil for each node's own files.
         var scopes: [String: SearchScope]?

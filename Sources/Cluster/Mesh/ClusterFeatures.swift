@@ -2,17 +2,17 @@
 package enum ClusterFeatures {
     /// Of this version.
     package static let level: UInt32 = 8
-    /// The level of version 0.3, the oldest that this version links to. Stored state may be at a lower level, and so is a
-    /// cluster whose nodes of 0.3 have a lower `cluster.feature_level`.
-    package static let oldestSupported: UInt32 = 7
+    /// The level of version 0.4, the oldest that this version links to. Stored state may be at a lower level.
+    package static let oldestSupported: UInt32 = 8
+    /// The lowest level at which `cluster.feature_level` holds a node, here and in version 0.4. Such a node stops at a
+    /// command of a higher level, so a cluster must keep working at this one.
+    package static let lowestHeld: UInt32 = 7
     /// The state has API accounts, and rules that belong to the API.
     package static let managementAPI: UInt32 = 6
     /// The state has the authenticators and authorization sources of the API.
     package static let accessChains: UInt32 = 7
     /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.
     package static let tables: UInt32 = 7
-    /// Links carry reports of the nodes' clocks.
-    static let clusterTime: UInt32 = 8
     /// The session log numbers QoS 2 flows, and ties rows and delayed messages to them.
     package static let flowCommands: UInt32 = 8
     /// A queue of rows may have several partitions, each with its own sender.

@@ -19,9 +19,6 @@ final class MeshClock {
     /// Monotonic microseconds.
     var now: Int64 { clock.system.read().uptimeMicroseconds }
 
-    /// Nothing of it is stored, so a node takes part even if `cluster.feature_level` is lower.
-    static func takesPart(_ hello: MeshHello) -> Bool { hello.maxFeatureLevel >= ClusterFeatures.clusterTime }
-
     func report(for peer: PeerClock) -> ClockReport {
         let reading = clock.system.read()
         let sentAt = reading.uptimeMicroseconds
@@ -63,10 +60,9 @@ final class MeshClock {
 
     private var hasCluster: Bool { core.options.clusterID != 0 && !hasPartialMembers && !isJoining() }
 
-    /// Without the members of 0.3, which use their system clocks and do not report them.
     private var membership: ClockSelection.Membership {
         let name = core.options.name
-        let others = core.members.values.filter { core.peers[$0.name]?.lastHello.map(Self.takesPart) ?? true }
+        let others = core.members.values
         let cores = others.filter { $0.role == .core }.map(\.name) + (core.options.role == .core ? [name] : [])
         return .init(name: name, cores: Set(cores), hasOthers: !others.isEmpty, isJoining: !hasCluster)
     }

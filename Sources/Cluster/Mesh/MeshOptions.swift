@@ -135,7 +135,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     package var explanation: String {
         switch self {
         case .cookie: "the cookie is not the same on both nodes"
-        case .version: "the two nodes' versions are incompatible: this version does not link to 0.2 or older"
+        case .version: "the two nodes' versions are incompatible: this version does not link to 0.3 or older"
         case .busy: "that node has too many handshakes in progress"
         case .removed: "this node was removed from the cluster; it must join again"
         case .sameName: "both nodes have the same name"
@@ -166,7 +166,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .newerEpoch: "on that node, run sluice ctl cluster join <this Node>"
         case .unknown, .otherID, .oldEpoch, .removed:
             "to continue with that node's cluster: sluice ctl cluster join <Node> --discard"
-        case .version: "upgrade a cluster of 0.2 through 0.3, or stop all nodes and upgrade them at once"
+        case .version: "upgrade a cluster of 0.3 through 0.4, or stop all nodes and upgrade them at once"
         case .busy, .duplicate, .unexpectedName, .notServed, .full, .malformed:
             "check the other node's log"
         }

@@ -97,7 +97,8 @@ struct ArchiveSource: ParsableArguments {
         try reportingErrors {
             let resources = try rules?.resources(hasFolder: dir != nil) ?? RuleResources()
             guard let store = try folder() else {
-                return try body(NodeSearch(try target.client()).page)
+                let client = try target.client()
+                return try body { try client.run(ArchiveOperations.packedQuery, $0).unpacked() }
             }
             try body { query in
                 var page = try query.answer(now: WallClock.microseconds / 1000, resources: resources) {

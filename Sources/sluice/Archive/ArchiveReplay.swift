@@ -96,7 +96,7 @@ struct ArchiveReplay: NodeCommand {
                 )
             }
         } catch var error {
-            if job.resumable != nil, !job.dryRun {
+            if !job.dryRun {
                 error.message += "\nTo watch or resume the replay: sluice archive replay --resume \(job.id)"
             }
             throw error

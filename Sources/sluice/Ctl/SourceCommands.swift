@@ -12,7 +12,7 @@ struct SourceCommands: ParsableCommand {
             try node.list(SourceOperations.list, Empty()) { sources in
                 sources.listed(or: "No sources.") {
                     let reason = $0.statusReason.map { " (\($0))" } ?? ""
-                    let losses = [("dropped", $0.dropped ?? 0), ("sessions_lost", $0.sessionsLost ?? 0)]
+                    let losses = [("dropped", $0.dropped), ("sessions_lost", $0.sessionsLost)]
                         .filter { $0.1 > 0 }.map { ", \($0)=\($1)" }.joined()
                     return "Source{id=\($0.id), status=\($0.status)\(reason), received=\($0.received)\(losses)}"
                 } row: {

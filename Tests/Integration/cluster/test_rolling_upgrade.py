@@ -17,6 +17,7 @@ from support.state import hook, reading, rows, rule_text, wait_for_rows, wait_fo
 from support.waiting import wait_for
 
 PREVIOUS_BIN = os.environ.get("PREVIOUS_BIN")
+HOLD = "SLUICE_CLUSTER__FEATURE_LEVEL"
 
 pytestmark = [
     pytest.mark.soak,
@@ -46,17 +47,28 @@ def upgrade(node: Sluice) -> None:
     use_current(node).start(60)
 
 
-@pytest.fixture
-def site(cluster) -> Iterator[Site]:
+def previous_site(cluster, environment: dict[str, str]) -> Iterator[Site]:
     """Three cores and a replicant of the previous release, with short Raft logs."""
     config = merge(UNLIMITED, SHORT_LOG)
 
     def start(name: str, role: str) -> Sluice:
-        return use_previous(cluster(name, role=role, config=config, run=False)).start()
+        node = use_previous(cluster(name, role=role, config=config, run=False))
+        node.environment.update(environment)
+        return node.start()
 
     started = Site([start(name, "core") for name in ("n1", "n2", "n3")], start("r4", "replicant"))
     yield started
     started.proxy.close()
+
+
+@pytest.fixture
+def site(cluster) -> Iterator[Site]:
+    yield from previous_site(cluster, {})
+
+
+@pytest.fixture
+def held_site(cluster) -> Iterator[Site]:
+    yield from previous_site(cluster, {HOLD: "7"})
 
 
 def wait_until_ready(site: Site) -> None:
@@ -221,6 +233,19 @@ def test_alarms_windows_and_previous_values_go_on_through_an_upgrade(site, fault
     assert sorted((row["device"], row["alert"]) for row in rows(alerts)) == sorted(wanted)
     assert sorted(row["previous"] for row in wait_for_rows(steps, 20)) == temps[:-1]
     wait_for(lambda: sum(row["n"] for row in rows(counts)) == 30, what=lambda: rows(counts))
+
+
+def test_a_cluster_that_is_held_at_level_7_upgrades_node_by_node(held_site, faulty_receiver):
+    site = held_site
+    with under_load(site, site.cores[0], faulty_receiver()) as load:
+        for stage, node in enumerate(site.nodes):
+            assert status(node)["feature_level"] == 7
+            node.environment.pop(HOLD)
+            upgrade(node)
+            wait_until_ready(site)
+            load.wait_for_progress()
+            check_between_nodes(site, stage)
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the feature level")
 
 
 def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):

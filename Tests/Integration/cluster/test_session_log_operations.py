@@ -147,8 +147,8 @@ def test_a_survivor_shows_both_logs_and_has_its_sessions_after_a_recovery(cluste
     assert queued_message(survivor) == b"queued"
 
 
-def greet(node, peer: str, level: int) -> int:
-    """The verdict on the hello of a mock core that has the cookie and this level. See HandshakeMessages.swift."""
+def greet(node, peer: str, level: int, max_level: int) -> int:
+    """The verdict on the hello of a mock core that has the cookie and these levels. See HandshakeMessages.swift."""
 
     def field(tag, value):
         value = value if isinstance(value, bytes) else struct.pack(">Q", value)
@@ -164,7 +164,7 @@ def greet(node, peer: str, level: int) -> int:
             return answers.read(struct.unpack(">H", answers.read(2))[0])
 
         opening = b"SLM1\x01\x01" + os.urandom(32)
-        guest = {1: peer.encode(), 2: 1, 3: 7, 4: 7, 5: 0, 6: 0, 8: level, 10: 2}
+        guest = {1: peer.encode(), 2: 1, 3: 7, 4: 7, 5: 0, 6: 0, 8: level, 10: 2, 14: max_level}
         hello = b"".join(field(tag, value) for tag, value in guest.items())
         parts = [hashlib.sha256(link.getpeercert(binary_form=True)).digest(), opening, exchange(opening), hello]
         signed = b"sluice mesh client" + b"".join(struct.pack(">Q", len(part)) + part for part in parts)
@@ -177,14 +177,15 @@ def test_a_feature_level_below_the_oldest_supported_one_is_raised(cluster):
     wait_for(lambda: status(nodes[0])["feature_level"] == 7, what="the level of version 0.3")
 
 
-def test_a_member_of_version_0_2_is_refused_and_the_status_says_what_to_do(cluster):
+def test_a_member_of_version_0_3_is_refused_and_the_status_says_what_to_do(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     nodes[2].terminate()
-    assert greet(nodes[0], name(nodes[2]), 7) == 0
-    assert greet(nodes[0], name(nodes[2]), 6) == VERSION_REFUSAL
-    remedy = "upgrade a cluster of 0.2 through 0.3, or stop all nodes and upgrade them at once"
+    # Version 0.4 is accepted even if cluster.feature_level holds it at the level of 0.3.
+    assert greet(nodes[0], name(nodes[2]), 7, max_level=8) == 0
+    assert greet(nodes[0], name(nodes[2]), 7, max_level=7) == VERSION_REFUSAL
+    remedy = "upgrade a cluster of 0.3 through 0.4, or stop all nodes and upgrade them at once"
     nodes[0].wait_for_output(remedy)
     advice = wait_for(lambda: status(nodes[0]).get("advice"), what="advice")
-    assert name(nodes[2]) in advice and "0.2 or older" in advice and remedy in advice
+    assert name(nodes[2]) in advice and "0.3 or older" in advice and remedy in advice
     nodes[2].start()
     wait_for(lambda: not status(nodes[0]).get("advice"), what="the end of the advice")

@@ -3,7 +3,7 @@ import Mesh
 
 /// What an operator does that concerns all senders of a webhook. Each method needs a settled cluster, and blocks.
 struct SenderProcedures {
-    static let oldLevelKey = "feature_level: \(ClusterFeatures.oldestSupported)"
+    static let oldLevelKey = "feature_level: \(ClusterFeatures.lowestHeld)"
 
     let world: World
     let admin: Operator

@@ -112,7 +112,7 @@ package enum AccessOperations {
         package var ban: BanRecord
         /// Whether to replace an existing ban instead of failing.
         package var replace: Bool
-        /// How long it lasts by the cluster time. It overrides the ban's `until`, which a node of 0.3 uses.
+        /// How long it lasts by the cluster time. It overrides the ban's `until`.
         package var seconds: Int64?
 
         package init(ban: BanRecord, replace: Bool, seconds: Int64? = nil) {

@@ -31,7 +31,6 @@ package struct ClientRecord: ControlMessage {
     package var shard: Int
     /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops are the session's.
     package var traffic: [String: Int]
-    /// Nil from version 0.3.
     package var health: Health?
 
     /// For ``Window/after``.

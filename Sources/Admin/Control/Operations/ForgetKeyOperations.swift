@@ -67,12 +67,7 @@ package enum ForgetKeyOperations {
         do throws(ControlError) { return try plane.run(here, request, as: caller, on: leader) } catch {
             // A node's own errors have a next step, and those of the link to it have none.
             guard error.kind == .unavailable, !error.message.contains("\nNext: ") else { throw error }
-            guard error.message.hasSuffix(PeerOperations.refusal(ofUnknown: here.name)) else {
-                throw unconfirmed(error.message)
-            }
-            throw ControlError(
-                .unavailable,
-                "\(leader) leads the session log, and its version cannot forget keys\nNext: upgrade that node")
+            throw unconfirmed(error.message)
         }
     }
 

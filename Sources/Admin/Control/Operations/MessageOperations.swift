@@ -126,8 +126,8 @@ package enum MessageOperations {
         package var expectedAt: String
         /// Seconds.
         package var delayedInterval: Int
-        /// Seconds; nil from a node of version 0.3.
-        package var delayedRemaining: Int?
+        /// Seconds.
+        package var delayedRemaining: Int
         /// In base64; only where one message is asked for.
         package var payload: String?
         /// With the payload of a typed topic.

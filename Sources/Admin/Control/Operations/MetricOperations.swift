@@ -42,8 +42,8 @@ package struct MetricsReport: ControlMessage {
     package var users: Int
     package var accessRules: Int
     package var bans: Int
-    /// Without their errors; nil from a node of version 0.3.
-    package var payloads: [PayloadCheckRecord]?
+    /// Without their errors.
+    package var payloads: [PayloadCheckRecord]
 
     package struct ConnectorState: ControlMessage {
         package var id: String

@@ -60,7 +60,6 @@ package enum NodeOperations {
         package var maxConnsPerAddress: JSONValue
         package var refused: Int
         package var refusedByAddress: Int
-        /// Nil from version 0.3, and so are the details.
         package var login: LoginRecord?
         package var details: ListenerDetails?
         /// The verdict over all nodes, which the command line adds; nil in a node's own answer.

@@ -73,7 +73,7 @@ package enum OverviewOperations {
         var alarms: [AlarmRecord]
         /// See ``SinkBacklog/reporters(_:_:)``.
         var reporters: [String]?
-        /// Nil from version 0.3, and with a single core node. The sums of `queued` and `deadLetters` apply then.
+        /// Nil with a single core node. The sums of `queued` and `deadLetters` apply then.
         var share: BacklogShare?
 
         var isLeading: Bool {
@@ -102,8 +102,7 @@ package enum OverviewOperations {
         let hasLeader = parts.count(where: \.isLeading) == 1 || parts.allSatisfy { $0.node.sessionLog == nil }
         let hasSenders = Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
         // A node that is starting or joining may not know yet that rows are replicated.
-        let lacksShare =
-            parts.contains { $0.share != nil } && parts.contains { $0.share == nil && $0.node.version == plane.version }
+        let lacksShare = parts.contains { $0.share != nil } && parts.contains { $0.share == nil }
         return Overview(
             node: plane.nodeName, version: plane.version, cluster: cluster,
             missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },

@@ -32,7 +32,7 @@ package struct SinkRecord: ControlMessage {
     package var clusterQueued: Int
     /// The first of ``senders``.
     package var sender: String?
-    /// The cores that send the replicated rows; nil if there is none, and from version 0.3.
+    /// The cores that send the replicated rows; nil if there is none.
     package var senders: [String]?
     /// What keeps queued rows from being sent sooner: `order`, `receiver`, `rate_limit`, `breaker` or `pause`.
     package var limitedBy: String?

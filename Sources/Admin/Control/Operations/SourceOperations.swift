@@ -9,14 +9,14 @@ package struct SourceRecord: ControlMessage {
     @Nullable package var statusReason: String?
     /// Messages since the node started.
     package var received: Int
-    /// Messages that it could not read or hold. Nil from a node of version 0.3, like the next.
-    package var dropped: Int?
+    /// Messages that it could not read or hold.
+    package var dropped: Int
     /// How often the other broker had lost its session.
-    package var sessionsLost: Int?
+    package var sessionsLost: Int
     /// The enabled rules that read it.
     package var rules: [String]
-    /// Messages per second, over the last five seconds. Nil from a node of version 0.3.
-    package var rate: Double?
+    /// Messages per second, over the last five seconds.
+    package var rate: Double
 }
 
 package enum SourceOperations {

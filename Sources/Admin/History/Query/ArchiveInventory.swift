@@ -77,8 +77,7 @@ struct ArchiveInventory {
         settings = Dictionary(plane.archive.sinks.map { ($0.archive.settings.name, $0.archive.settings) }) { $1 }
         coverage = SearchCoverage(running: reports, absent: absent)
         coverage.hasSilentNodes = !silent.isEmpty
-        // A node of an earlier version does not tell all that it has.
-        if request.checksFiles == true, parts.allSatisfy({ $0.nearby != nil }) {
+        if request.checksFiles == true {
             coverage.files = (reports + absent).flatMap(\.files) + parts.flatMap { $0.nearby ?? [] }
         }
         let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))

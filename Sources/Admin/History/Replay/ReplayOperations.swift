@@ -74,7 +74,7 @@ package struct JobRecord: ControlMessage {
     package var cursor: String?
     package var error: String?
     package var notes: [String] = []
-    /// Such as `rule hourly`. A node of release 0.3.0 sends neither this nor the following.
+    /// Such as `rule hourly`.
     package var target: String?
     /// Milliseconds since 1970.
     package var startedAt: Int64?

@@ -68,7 +68,7 @@ package struct MessageTrace: ControlMessage {
     package var skippedRules: [String]?
     /// From one node to the one that was asked.
     var queues: [QueueState]?
-    /// The same; nil from version 0.3.
+    /// From one node to the one that was asked.
     var presence: MessagePresence?
 
     /// An action that has undelivered rows on a node.

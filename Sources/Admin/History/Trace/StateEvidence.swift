@@ -57,7 +57,6 @@ final class StateEvidence {
         return try TraceSearch.records(&trace, plane)
     }
 
-    /// A leader of version 0.3 cannot answer.
     func place(of id: String, in rule: String) throws -> Answer {
         let question = Question(id: id, rule: rule, isMessage: id == trace.id)
         let answer = try ask(question)

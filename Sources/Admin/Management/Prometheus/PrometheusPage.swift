@@ -37,7 +37,7 @@ enum PrometheusPage: String, CaseIterable {
             if self == .own || self == .auth { writer.addAccess(report) }
             if self != .auth { writer.addRules(report) }
             if self == .own { writer.addDeliveries(report) }
-            if self == .own { writer.addPayloads(report.payloads ?? []) }
+            if self == .own { writer.addPayloads(report.payloads) }
             if self == .own, let log = report.sessionLog { writer.addSessionLog(log, of: report.node) }
         }
         writer.commonLabels = []
@@ -191,8 +191,8 @@ private struct MetricWriter {
         for source in report.sources {
             add("source.status", source.status == "connected", [("id", source.id)])
             add("source.received", .counter, source.received, [("id", source.id)])
-            add("source.dropped", .counter, source.dropped ?? 0, [("id", source.id)])
-            add("source.sessions_lost", .counter, source.sessionsLost ?? 0, [("id", source.id)])
+            add("source.dropped", .counter, source.dropped, [("id", source.id)])
+            add("source.sessions_lost", .counter, source.sessionsLost, [("id", source.id)])
         }
         add("dead_letters", .gauge, report.deadLetters["count"] ?? 0)
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)

@@ -14,7 +14,7 @@ enum ListenerRoutes {
         var status: ListenerState
         /// Nil in a summary by type.
         var bind: String?
-        /// Nil for a node of version 0.3 and in a summary by type, and so are the details.
+        /// Nil in a summary by type, and so are the details.
         var login: LoginRecord?
         var details: ListenerDetails?
     }

@@ -18,9 +18,9 @@ enum SourceRoutes {
     private static func sum(_ records: [SourceRecord]) -> JSONValue {
         [
             "received": .integer(records.map(\.received).reduce(0, +)),
-            "dropped": .integer(records.compactMap(\.dropped).reduce(0, +)),
-            "rate": .number(records.compactMap(\.rate).reduce(0, +)),
-            "sessions_lost": .integer(records.compactMap(\.sessionsLost).reduce(0, +)),
+            "dropped": .integer(records.map(\.dropped).reduce(0, +)),
+            "rate": .number(records.map(\.rate).reduce(0, +)),
+            "sessions_lost": .integer(records.map(\.sessionsLost).reduce(0, +)),
         ]
     }
 

@@ -8,24 +8,15 @@ struct CatchUpWatch {
     /// The first entry of this term that the leader has sent.
     private var termStart: UInt64?
 
-    /// Since when the leader has sent only heartbeats that end at its commit index.
-    private var idleSince: Int64?
-    private let electionTimeout: Int64
-
-    init(_ configuration: RaftConfiguration) { electionTimeout = Int64(configuration.electionMilliseconds) }
-
-    /// A leader's commit index covers earlier terms once it has reached an entry of its own. A leader of 0.3 adds none if
-    /// its whole log is committed, which shows as a long run of heartbeats.
-    mutating func heard(_ append: RaftMessage.Append, term: UInt64, now: Int64) {
+    /// A leader's commit index covers earlier terms once it has reached an entry of its own, which every leader adds.
+    mutating func heard(_ append: RaftMessage.Append, term: UInt64) {
         guard !isCurrent, term >= self.term else { return }
         begin(term)
         if termStart == nil, let position = append.entries.firstIndex(where: { $0.term == term }) {
             termStart = append.previousIndex + 1 + UInt64(position)
         }
         if termStart == nil, append.previousTerm == term { termStart = append.previousIndex }
-        idleSince = append.entries.isEmpty && append.previousIndex == append.commitIndex ? idleSince ?? now : nil
-        let isComplete = now - (idleSince ?? now) >= electionTimeout
-        if target == nil, isComplete || append.commitIndex >= termStart ?? .max { target = append.commitIndex }
+        if target == nil, append.commitIndex >= termStart ?? .max { target = append.commitIndex }
     }
 
     mutating func update(_ member: RaftMember, applied: UInt64) {
@@ -40,7 +31,6 @@ struct CatchUpWatch {
         guard term > self.term else { return }
         target = nil
         termStart = nil
-        idleSince = nil
         self.term = term
     }
 }

@@ -15,7 +15,7 @@ final class RaftGroup: @unchecked Sendable {
     private var changes: MembershipChanges
     private var snapshots: Snapshots
     private var cache: StateCache
-    private var catchUp: CatchUpWatch
+    private var catchUp = CatchUpWatch()
     private var lostEntries = LostEntriesWatch()
     private var nextTick: Int64 = 0
     /// The commit index of the leader's last tick.
@@ -42,7 +42,6 @@ final class RaftGroup: @unchecked Sendable {
         member = RaftMember(stored, wal: wal, configuration, transport: transport)
         proposals = Proposals(configuration, inbox: inbox)
         changes = MembershipChanges(configuration)
-        catchUp = CatchUpWatch(configuration)
         snapshots = Snapshots(newest: stored.snapshot, configuration, inbox: inbox, logger: logger)
         cache = StateCache(index: applier.machineIndex, configuration, inbox: inbox, logger: logger)
         do { member.handle(try member.core.start(stored.ballot, stored.log)) } catch {
@@ -116,7 +115,7 @@ final class RaftGroup: @unchecked Sendable {
         let term = envelope.message.term
         switch envelope.message.body {
         case .snapshot: return try snapshots.receive(envelope, member)
-        case .append(let append): catchUp.heard(append, term: term, now: member.core.now)
+        case .append(let append): catchUp.heard(append, term: term)
         case .appendResult(let answer):
             if lostEntries.hasLostEntries(envelope.id, answer: answer, term: term, member.core) { readmit(envelope.id) }
         default: break

@@ -1,6 +1,6 @@
 import Buffers
 
-// The encoding of libraft's libuv layer, which release 0.3 sends. Little-endian:
+// The encoding of libraft's libuv layer. Little-endian:
 //   preamble  u8 type · 0 · u8 version · 5 zeros · u64 length of the header
 //   header    u64 term · the type's fields
 //   payload   the entries' data, or the snapshot's

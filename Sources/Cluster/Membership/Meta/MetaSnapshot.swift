@@ -48,7 +48,7 @@ struct MetaSnapshot: Equatable {
             table.write(to: &writer)
             chunks.append(Self.chunk(.table, writer.bytes))
         }
-        // Version 0.3 cannot read this chunk, and its clusters have nothing to put into it.
+        // An empty chunk is left out, as in version 0.4.
         if !state.departures.isEmpty || !state.recoveries.isEmpty { chunks.append(Self.chunk(.intents, intents())) }
         var writer = MetaWriter()
         writer.list(answers) { writer, entry in

@@ -4,7 +4,7 @@ import Synchronization
 /// Collects the ``MembershipFacts`` as this node sees them. Thread-safe; does not block.
 final class MembershipObserver: Sendable {
     private struct Source {
-        var sessions: @Sendable () -> SessionGroupFacts = { .unmanaged(currentVoters: nil) }
+        var sessions: @Sendable () -> SessionGroupFacts = { .absent }
     }
 
     private let context: ClusterContext

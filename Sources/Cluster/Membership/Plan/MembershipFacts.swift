@@ -20,9 +20,8 @@ package struct GroupMembership: Sendable, Equatable {
 /// The session log's group, as its leader has last announced it.
 package enum SessionGroupFacts: Sendable, Equatable {
     case leaderless
-    /// Its leader runs 0.3, and copies the members of the cluster's Raft log by itself.
-    /// - currentVoters: the names of those that vote and have a current store; nil if the node has no session log.
-    case unmanaged(currentVoters: Set<String>?)
+    /// The node has no session log.
+    case absent
     /// - group: the committed members.
     /// - sequence: the entries that the leader has applied.
     /// - applied: the same by id, for the members that have a current store and all retained messages.

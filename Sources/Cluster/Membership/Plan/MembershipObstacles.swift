@@ -7,10 +7,6 @@ extension MetaFailure {
         next: "check the cores, their disks and their links with sluice ctl cluster status; "
             + "if half of the cores are permanently lost, run sluice ctl cluster recover on a remaining one")
 
-    static let hasOldSessionLeader = refused(
-        reason: "the session log's leader runs version 0.3, which cannot show that the other cores have all sessions",
-        next: "finish the upgrade first")
-
     static func isDown(_ name: String) -> MetaFailure {
         .conflict(reason: "\(name) is unreachable", next: "start it, or run sluice ctl cluster force-leave \(name)")
     }

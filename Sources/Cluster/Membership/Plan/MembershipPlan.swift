@@ -83,9 +83,6 @@ package struct MembershipPlan: Sendable {
     private func join(_ core: ClusterMember) -> MembershipProgress {
         let votes = facts.meta.role(of: core.id) == .voter
         let sessions = facts.sessions.group
-        if votes, case .unmanaged(let current?) = facts.sessions, !current.contains(core.name) {
-            return .blocked(.isCopying([core.name]))
-        }
         if votes, sessions.map({ $0.role(of: core.id) == .voter }) ?? true { return .done }
         guard facts.alive.contains(core.id) else { return .blocked(.isDown(core.name)) }
         if let change = Self.admit(core, to: facts.meta) { return .step(.change(.meta, change)) }
@@ -94,7 +91,7 @@ package struct MembershipPlan: Sendable {
         guard votes || hasRoom else { return .done }
         switch facts.sessions {
         case .leaderless: return .blocked(.noSessionLeader)
-        case .unmanaged: return .step(.change(.meta, promotion))
+        case .absent: return .step(.change(.meta, promotion))
         case .led(_, _, let applied):
             guard applied[core.id] != nil else { return .blocked(.isCopying([core.name])) }
             if let reason = facts.unfit[core.id] { return .blocked(.isUnfit(core.name, reason)) }

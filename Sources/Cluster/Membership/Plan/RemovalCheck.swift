@@ -51,8 +51,6 @@ struct RemovalCheck {
 
     /// A forced removal does not wait for these.
     private var unreadyHeirs: MetaFailure? {
-        // It does not tell how far the stores are.
-        if case .unmanaged(.some) = facts.sessions { return .hasOldSessionLeader }
         let joining = heirs.filter { !votesEverywhere($0) }
         guard joining.isEmpty else { return .haveNoVote(joining.map(\.name)) }
         return heirs.lazy.compactMap { heir in facts.unfit[heir.id].map { .isUnfit(heir.name, $0) } }.first
@@ -66,7 +64,7 @@ struct RemovalCheck {
     private func hasSessions(_ core: ClusterMember) -> Bool {
         switch facts.sessions {
         case .leaderless: return false
-        case .unmanaged(let currentVoters): return currentVoters?.contains(core.name) ?? true
+        case .absent: return true
         case .led(_, _, let applied):
             let needed = if case .handedOver(let sequence) = departure { sequence } else { UInt64(0) }
             return applied[core.id].map { $0 >= needed } ?? false

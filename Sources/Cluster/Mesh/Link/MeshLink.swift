@@ -209,7 +209,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
 
     /// Sent with the next write.
     func reportClock() {
-        guard let clock = core.clock, peer != nil, !isEnding, MeshClock.takesPart(hello) else { return }
+        guard let clock = core.clock, peer != nil, !isEnding else { return }
         control.writeFrame(.clock, body: clock.report(for: peerClock).encoded)
     }
 

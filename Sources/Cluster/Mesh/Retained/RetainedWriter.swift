@@ -4,8 +4,6 @@ package import Buffers
 /// published long after its client has connected again, so its time does not tell whether it is the newer message.
 ///
 ///     hash of the client identifier, never 0 (23 bits) · time of the CONNECT in milliseconds (40) · is a will (1)
-///
-/// Version 0.3 takes it for a node's number.
 package struct RetainedWriter: Equatable, Sendable {
     private static let clientShift: UInt64 = 41
     private static let timeMask: UInt64 = (1 << 40) - 1

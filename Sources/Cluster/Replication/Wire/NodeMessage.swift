@@ -88,7 +88,7 @@ struct NodeReport: Equatable {
     var isMemoryFull = false
     /// Its strategy for shared groups needs ``ShardEvent/members(group:_:)``.
     var wantsGroupMembers = false
-    /// It leaves its clients to other nodes, and is to hold no session or delayed message. A node of 0.3 omits it.
+    /// It leaves its clients to other nodes, and is to hold no session or delayed message.
     var isUnfit = false
 
     func append(to buffer: OutputBuffer) {
@@ -106,7 +106,7 @@ extension NodeReport {
         self.init(
             filterVersion: input.integer(), applied: input.flag() ? input.integer() : nil, isDiskFull: input.flag(),
             isUpgrading: input.flag(), lacksRetained: input.flag(), isMemoryFull: input.flag(),
-            wantsGroupMembers: input.flag(), isUnfit: !input.isAtEnd && input.flag())
+            wantsGroupMembers: input.flag(), isUnfit: input.flag())
     }
 }
 
@@ -150,10 +150,7 @@ extension Announcement {
             isUpgrading: input.flag(), upgraded: input.list { $0.text() }, voters: input.list { $0.text() })
         broadcasts = input.list { Broadcast(filter: $0.text(), sessions: Int($0.integer(UInt32.self))) }
         outdated = input.list { $0.text() }
-        group =
-            input.isAtEnd
-            ? .unmanaged(currentVoters: Set(voters).subtracting(outdated))
-            : SessionGroupFacts(&input, sequence: sequence)
+        group = SessionGroupFacts(&input, sequence: sequence)
     }
 }
 

@@ -1,9 +1,9 @@
 /// How many nodes should have each file of one archive, as one node plans it. [ADR-0038]
 ///
-/// Nodes can disagree: one lags behind a change of the members or the rules, or runs 0.3, whose default is always 2. No node
-/// may then delete what another sends again, so the two numbers differ until they agree.
+/// Nodes can disagree, because one lags behind a change of the members or the rules. No node may then delete what another
+/// sends again, so the two numbers differ until they agree.
 package struct CopyCount {
-    /// The default of 0.3, and the lowest default.
+    /// The lowest default, and that of a report which version 0.3 has stored.
     static let minimumDefault = 2
 
     /// A file with fewer holders is sent to another core.
@@ -19,9 +19,7 @@ package struct CopyCount {
         let all = [own] + peers
         let informed = all.filter { $0.archives[archive] != nil }
         retained = (informed.isEmpty ? all : informed).map(count).max() ?? count(on: own)
-        let ownCount = own.archives[archive] == nil && !informed.isEmpty ? retained : count(on: own)
-        // A core of 0.3 deletes by its own number alone.
-        wanted = peers.filter { $0.isCore && $0.defaultCopies == nil }.map(count).reduce(ownCount, min)
+        wanted = own.archives[archive] == nil && !informed.isEmpty ? retained : count(on: own)
         assert(wanted <= retained, "A node does not send a copy that it would delete.")
     }
 

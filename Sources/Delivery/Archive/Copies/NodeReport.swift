@@ -16,7 +16,7 @@ package struct NodeReport: Sendable, Codable {
     package var isLeaving = false
     /// Set by the core that stores it: when the node stopped being a member.
     package var endedAt: Int64?
-    /// For archives without `copies`, by the cores that the node knows. Nil from 0.3.
+    /// For archives without `copies`, by the cores that the node knows. Nil in a report that version 0.3 has stored.
     package var defaultCopies: Int?
     package var archives: [String: ArchiveState] = [:]
     /// Nil from a version without coverage records.

@@ -3,7 +3,7 @@ import Glibc
 
 /// What a node remembers of one archive besides its files. Times are milliseconds since 1970.
 package struct ArchiveState: Sendable, Hashable, Codable {
-    /// What 0.3 stores and sends for an archive without `copies`, and so must receive.
+    /// What is stored and sent for an archive without `copies`.
     private static let unsetCopies = 2
 
     /// Both make up ``configuredCopies``.
@@ -27,7 +27,7 @@ package struct ArchiveState: Sendable, Hashable, Codable {
 
     package init() {}
 
-    /// As last configured, for when the archive is disabled or removed. Nil for the default, and for a 2 from 0.3.
+    /// As last configured, for when the archive is disabled or removed. Nil for the default, and for a 2 that version 0.3 has stored.
     package var configuredCopies: Int? {
         get { hasSetCopies == true || copies != Self.unsetCopies ? copies : nil }
         set {

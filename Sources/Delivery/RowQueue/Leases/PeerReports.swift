@@ -31,7 +31,7 @@ struct QueueReport: Equatable {
     var removed: [String: Int] = [:]
     /// The same for the node's own log.
     var ownRemoved: [String: Int] = [:]
-    /// See ``SharedRowLog/Conditions/catchingUp``. A report of version 0.3 lacks it.
+    /// See ``SharedRowLog/Conditions/catchingUp``.
     var isCatchingUp = false
 
     func append(to buffer: OutputBuffer) {
@@ -67,7 +67,7 @@ extension QueueReport {
         for counts in [\Self.removed, \.ownRemoved] {
             self[keyPath: counts] = Dictionary(input.list { ($0.text(), $0.integer(Int.self)) }) { $1 }
         }
-        if !input.isAtEnd { isCatchingUp = input.flag() }
+        isCatchingUp = input.flag()
     }
 
     private static func queue(_ input: inout StoredReader) -> Queue {

@@ -98,8 +98,6 @@ package struct QueueHealth: Sendable, Equatable {
         let age = input.integer(Int.self)
         oldestAge = age < 0 ? nil : age
         for flag in [\Self.isFull, \.isUnreachable, \.isBusy] { self[keyPath: flag] = input.flag() }
-        // A report of version 0.3 ends here.
-        guard !input.isAtEnd else { return }
         refusedRows = input.integer()
         let cause = input.text()
         faultPause = cause.isEmpty ? nil : cause
