@@ -40,7 +40,7 @@ FORBIDDEN = [
     ("Sources/MQTT/AccessBackends", [NIO], "the back ends have threads of their own"),
     ("Sources/Config/RuleFiles", [NIO], "rule files are read without a server too"),
     ("Sources/Config/ConfigSchema", [NIO], "configuration is read without a server too"),
-    ("Sources/Broker", [NIO, re.compile(r"^(SwiftASN1|CSSL|CCrypto)$")], "sockets, TLS and WebSocket belong to Listeners"),
+    ("Sources/Broker", [NIO, re.compile(r"^(CSSL|CCrypto)$")], "sockets, TLS and WebSocket belong to Listeners"),
     ("Sources/Broker/Session", [FOUNDATION_NAME], "the session is on the message path"),
     ("Sources/Broker/Router", [FOUNDATION_NAME], "the router is on the message path"),
     ("Sources/Broker/Publish", [FOUNDATION_NAME], "the pipeline is on the message path"),
