@@ -167,7 +167,7 @@ let mqtt = [
         "MQTT/AccessBackends",
         [
             "Access", "Buffers", "ConfigSchema", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL", "Redis", "RuleEngine",
-            log,
+            "SQLSyntax", log,
         ]),
     module(
         "MQTT/Listeners",
@@ -179,7 +179,7 @@ let mqtt = [
         "MQTT/Access",
         [
             "Buffers", "ConfigSchema", "Cryptography", "EMQXSyntax", "JSONTree", "Topics", "CCrypt", "CPCRE2",
-            "CUnistring", log, .product(name: "SwiftASN1", package: "swift-asn1"),
+            "CUnistring", log,
         ]),
     module("MQTT/MQTTCodec", ["Buffers", "Topics"]),
     module("MQTT/Topics", ["Buffers"]),
@@ -196,8 +196,8 @@ let sinks = [
         "Sinks",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Cryptography", "Dispatcher", "HTTPClient",
-            "MQTTClient", "MQTTCodec", "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "TLS", "Topics",
-            "CKafka", "CLinux", "CZstd", deque, log,
+            "MQTTClient", "MQTTCodec", "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "SQLSyntax", "TLS",
+            "Topics", "CKafka", "CLinux", "CZstd", deque, log,
         ])
 ]
 
@@ -212,6 +212,7 @@ let delivery = [
 ]
 
 let clients = [
+    module("Clients/SQLSyntax", []),
     module("Clients/HTTPClient", ["Buffers", "CCurl", "CLinux"]),
     module(
         "Clients/MQTTClient",
@@ -311,7 +312,7 @@ let testsAndBenchmarks = [
     helper("Tests/ClusterSimulation", ["Buffers", "Mesh", nioCore]),
     helper("Tests/TestSupport", ["CSerialTests"]),
     .target(name: "CSerialTests", path: "Tests/CSerialTests"),
-    tests("AccessTests", ["Access", "Buffers", "ConfigSchema", "JSONTree", log]),
+    tests("AccessTests", ["Access", "AccessBackends", "Buffers", "ConfigSchema", "JSONTree", log]),
     tests("ArchiveTests", ["Archive", "Buffers", "HTTPClient", "RowQueue", "RuleEngine"]),
     tests(
         "BrokerTests",

@@ -1,4 +1,4 @@
-import MySQL
+import SQLSyntax
 
 /// A statement whose placeholders have become parameters, so that no value is ever SQL text. A string with placeholders becomes
 /// one parameter as a whole.
@@ -23,7 +23,7 @@ struct MySQLTemplate: Sendable {
     init(_ template: String, syntax: TemplateSyntax) throws(SQLMistake) {
         var scanner = SQLScanner(
             template, syntax: syntax, severalStatementsHint: "call a procedure, or write two actions",
-            token: Self.token)
+            token: MySQLSyntax.token)
         var output: [UInt8] = []
         var tokens: [MySQLShape.Token] = []
         while let lexeme = try scanner.next() {
@@ -65,7 +65,7 @@ struct MySQLTemplate: Sendable {
         let written = scanner.written(lexeme.placeholders[0])
         let before = scanner.text[..<span.lowerBound].suffix(isTyped ? 0 : 1)
         let neighbours = before + scanner.text[span.upperBound...].prefix(1)
-        guard lexeme.kind != .other, !neighbours.contains(where: { MySQLSyntax.isWordByte($0) }) else {
+        guard lexeme.isPlaceholder || lexeme.kind == .string, !neighbours.contains(where: \.isSQLWordByte) else {
             let isHex = lexeme.kind == .string && (before.first ?? 0) | 0x20 == UInt8(ascii: "x")
             throw SQLMistake(
                 message: "\(written) is part of a name, a literal or a comment that the server runs, and only values "
@@ -104,19 +104,5 @@ struct MySQLTemplate: Sendable {
             result += escapes[second] ?? String(second)
         }
         return result
-    }
-
-    private static func token(_ text: [UInt8], at start: Int) -> (SQLScanner.Kind, end: Int) {
-        if text[start...].starts(with: "${$}".utf8) { return (.other, start + 4) }
-        let (kind, end) = MySQLSyntax.token(text, at: start)
-        return switch kind {
-        case .space: (.space, end)
-        case .string: (.string, end)
-        case .quotedName: (.quotedName, end)
-        case .parameter: (.parameter, end)
-        case .semicolon: (.semicolon, end)
-        case .unclosed: (.unclosed, end)
-        case .word, .other: (.other, end)
-        }
     }
 }

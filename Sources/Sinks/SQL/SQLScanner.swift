@@ -1,11 +1,12 @@
 import RuleEngine
+import SQLSyntax
 
 /// Splits a statement's template into tokens and placeholders, by the lexical rules of one kind of database.
 struct SQLScanner {
-    enum Kind { case space, string, quotedName, unclosed, parameter, semicolon, placeholder, other }
-
     struct Lexeme {
-        let kind: Kind
+        let kind: SQLTokenKind
+        /// Whether it is a placeholder as a whole. Its kind is `other` then.
+        let isPlaceholder: Bool
         /// Bytes of the template.
         let span: Range<Int>
         /// The placeholders within it, or itself.
@@ -17,7 +18,7 @@ struct SQLScanner {
 
     let text: [UInt8]
     private var placeholders: ArraySlice<Range<Int>>
-    private let token: ([UInt8], _ start: Int) -> (Kind, end: Int)
+    private let token: ([UInt8], _ start: Int) -> SQLToken
     private let severalStatementsHint: String
     private var position = 0
     /// It has passed a semicolon.
@@ -26,7 +27,7 @@ struct SQLScanner {
     /// - Parameter token: reads the token that begins at a position. A comment is a space.
     init(
         _ template: String, syntax: TemplateSyntax, severalStatementsHint: String,
-        token: @escaping ([UInt8], _ start: Int) -> (Kind, end: Int)
+        token: @escaping ([UInt8], _ start: Int) -> SQLToken
     ) {
         text = Array(template.utf8)
         placeholders =
@@ -39,14 +40,18 @@ struct SQLScanner {
     /// What a placeholder inside a string means is left to the caller.
     mutating func next() throws(SQLMistake) -> Lexeme? {
         guard position < text.count else { return nil }
-        let (kind, end) =
-            if let first = placeholders.first, first.lowerBound == position {
-                (Kind.placeholder, first.upperBound)
+        let placeholder = placeholders.first.flatMap { $0.lowerBound == position ? $0 : nil }
+        let (kind, end): SQLToken =
+            if let placeholder {
+                (.other, placeholder.upperBound)
+            } else if text[position...].starts(with: "${$}".utf8) {
+                (.other, position + 4)
             } else {
                 token(text, position)
             }
         let lexeme = Lexeme(
-            kind: kind, span: position..<end, placeholders: Array(placeholders.prefix { $0.lowerBound < end }))
+            kind: kind, isPlaceholder: placeholder != nil, span: position..<end,
+            placeholders: Array(placeholders.prefix { $0.lowerBound < end }))
         try check(lexeme)
         hasEnded = hasEnded || kind == .semicolon
         placeholders.removeFirst(lexeme.placeholders.count)
@@ -65,20 +70,6 @@ struct SQLScanner {
             message: "the statement has a zero byte, or more than \(maxParameters) placeholders", hint: "remove them",
             span: 0..<1)
     }
-
-    /// Where the quoted text ends with which `text` begins; nil if it does not.
-    static func quoteEnd(_ text: ArraySlice<UInt8>, hasEscapes: Bool) -> Int? {
-        let quote = text[text.startIndex]
-        var position = text.startIndex + 1
-        while position < text.endIndex {
-            let isDoubled = text[position] == quote && text[(position + 1)...].first == quote
-            if text[position] == quote, !isDoubled { return position + 1 }
-            position += isDoubled || hasEscapes && text[position] == UInt8(ascii: "\\") ? 2 : 1
-        }
-        return nil
-    }
-
-    static func isWordByte(_ byte: UInt8) -> Bool { byte >= 0x80 || byte != 0x2E && Template.isPathByte(byte) }
 
     private func check(_ lexeme: Lexeme) throws(SQLMistake) {
         let span = lexeme.span

@@ -1,5 +1,5 @@
 import Access
-import MySQL
+import SQLSyntax
 
 /// A piece of a MySQL query.
 enum MySQLToken: Equatable {
@@ -37,7 +37,7 @@ enum MySQLToken: Equatable {
             case (.unclosed, _): throw query.failure("a quote or a comment is not closed")
             case _ where hasEnded: throw query.failure("it has several statements; call a procedure that runs them")
             case (.parameter, nil): throw query.failure("? has no value; write a placeholder such as ${username}")
-            case (.parameter, let placeholder?) where !neighbours.contains(where: MySQLSyntax.isWordByte),
+            case (.parameter, let placeholder?) where !neighbours.contains(where: \.isSQLWordByte),
                 (.string, let placeholder?) where bytes.count == 3:
                 tokens.append(.value(placeholder))
             case (.string, let placeholder?):
