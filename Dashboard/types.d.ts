@@ -39,7 +39,7 @@ interface Member {
   lag: number | null;
   address: string;
   version: string;
-  /** Absent for a node that is down or runs version 0.3. */
+  /** Absent for a node that is down or held at feature level 7. */
   facts?: Facts;
 }
 interface Facts {

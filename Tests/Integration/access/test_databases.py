@@ -17,7 +17,7 @@ from support.access_databases import (
 )
 from support.api import serve
 from support.broker import free_port
-from support.cluster import alarms, status
+from support.cluster import alarms
 from support.mqtt import Closed
 from support.processes import PASSWORD
 from support.waiting import wait_for
@@ -197,21 +197,3 @@ def test_the_api_creates_orders_and_masks_entries(sluice, client, store, certifi
     assert api.get(f"authorization/sources/{store.type}")["password"] == "******"
     assert suback(client(node, version=5, username="ada", password="pw"), "t") == [0]
     assert api.get(f"authorization/sources/{store.type}/status")["metrics"]["allow"] == 1
-
-
-def test_a_cluster_at_the_level_of_0_3_refuses_the_types_that_0_3_lacks(cluster):
-    node = serve(cluster, "n1", config={"cluster": {"feature_level": 7}})
-    keys = {"enable": False, "server": f"127.0.0.1:{free_port()}", "database": "d", "query": "SELECT 1"}
-    entries = [
-        ("authentication", {"mechanism": "password_based", "backend": "mysql", **keys}),
-        ("authorization/sources", {"type": "mysql", **keys}),
-    ]
-    for path, entry in entries:
-        reply = node.api.request("POST", path, entry)
-        assert reply.status == 409 and "upgrade all nodes" in reply.text, reply.text
-    node.api.post("authentication", BUILT_IN)
-    node.terminate()
-    node.config.write_text(node.config.read_text().replace("feature_level: 7", ""))
-    node.start(60)
-    wait_for(lambda: status(node)["feature_level"] == 8)
-    assert [node.api.request("POST", path, entry).status for path, entry in entries] == [200, 204]

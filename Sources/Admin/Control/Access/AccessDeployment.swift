@@ -3,7 +3,6 @@ package import Broker
 import Buffers
 package import Logging
 package import Membership
-import Mesh
 
 /// Changes users, access rules, bans, API accounts and the API's chain entries, and applies the changes to sessions. A standalone node writes its
 /// files; a cluster member commits to the Raft log.
@@ -12,11 +11,6 @@ import Mesh
 package final class AccessDeployment: Sendable {
     /// Milliseconds for which a change waits for concurrent changes, and for the cluster's tables to arrive.
     private static let timeout: Int64 = 5000
-    /// The authenticators and authorization sources at ``ClusterFeatures/oldestSupported``. A newer one needs no line here.
-    private static let entriesOfAllVersions: Set = [
-        "password_based:built_in_database", "password_based:file", "password_based:http", "password_based:postgresql",
-        "scram:built_in_database", "jwt", "client_certificate", "file", "built_in_database", "http", "postgresql",
-    ]
 
     package let access: AccessControl
     private let node: BrokerNode
@@ -86,11 +80,8 @@ package final class AccessDeployment: Sendable {
         node.accessChanged()
     }
 
-    /// - Parameter id: of the entry that the change creates or replaces.
-    func change(chains change: @escaping ChainTable.Change, storing id: String? = nil) throws {
-        // A node denies all that it asks of an entry whose type it does not know, also of a disabled one.
-        let isNew = id.map { !Self.entriesOfAllVersions.contains($0) } ?? false
-        try follower.requireFeatureLevel(isNew ? ClusterFeatures.level : MetaTableName.chains.featureLevel)
+    func change(chains change: @escaping ChainTable.Change) throws {
+        try follower.requireFeatureLevel(MetaTableName.chains.featureLevel)
         try self.change(access.chainTable, .chains, [change])
         access.activateChains()
         node.accessChanged()

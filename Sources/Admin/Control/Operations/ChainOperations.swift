@@ -83,7 +83,7 @@ package enum ChainOperations {
             } else {
                 try editor.create(request.definition, mayReadFiles: caller.hasHostAccess)
             }
-        try plane.access.change(chains: change, storing: id)
+        try plane.access.change(chains: change)
         return json(try editor.entry(id), request.entry.kind)
     }
 

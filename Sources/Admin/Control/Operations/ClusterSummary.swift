@@ -58,7 +58,7 @@ package struct ClusterSummary: ControlMessage {
         @Nullable package var failure: String?
         /// Null if the node has not answered.
         @Nullable package var sessionLog: SessionLogRecord?
-        /// Absent if they are unknown: the node is down, or runs version 0.3.
+        /// Absent if they are unknown: the node is down, or is held at feature level 7.
         package var facts: FactsRecord?
 
         private enum CodingKeys: String, CodingKey {

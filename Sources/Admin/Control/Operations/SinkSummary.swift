@@ -33,8 +33,8 @@ package struct SinkSummary: ControlMessage {
     /// Until the next retry or probe.
     @Nullable package var nextAttemptMs: Int?
     package var success: Int
-    /// The part of `success` for which the statement has affected no row; nil while a node of version 0.3 runs.
-    package var unaffected: Int?
+    /// The part of `success` for which the statement has affected no row.
+    package var unaffected: Int
     package var failed: Int
     package var dropped: Int
     package var retried: Int
@@ -173,7 +173,7 @@ extension SinkSummary {
         oldestAgeMs = [oldestAgeMs, other.oldestAgeMs].compactMap { $0 }.max()
         nextAttemptMs = [nextAttemptMs, other.nextAttemptMs].compactMap { $0 }.min()
         rate += other.rate
-        unaffected = unaffected.flatMap { own in other.unaffected.map { own + $0 } }
+        unaffected += other.unaffected
         for counter in [\Self.queued, \.success, \.failed, \.dropped, \.retried, \.deadLetters] {
             self[keyPath: counter] += other[keyPath: counter]
         }

@@ -93,12 +93,10 @@ package enum PastRequests {
         var request = request
         request.filter.series = .trace
         request.filter.outcomes = filter
-        // A node of version 0.3 does not know the filter, and returns all records.
-        let matcher = OutcomeMatcher(filter)
         // After a retried write, one archive may have a record twice. Its delivery id makes it unique.
         var seen: Set<String> = []
         return try DistinctSearch(search: ClusterSearch(plane: plane, caller: caller).page).page(request) {
-            matcher.matches(json: $0.json) && seen.insert($0.json).inserted
+            seen.insert($0.json).inserted
         }
     }
 
