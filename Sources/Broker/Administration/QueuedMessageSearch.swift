@@ -5,7 +5,7 @@ import Topics
 /// Finds this node's sessions that have a message queued or in flight. Every call blocks, so none is for a shard's thread.
 ///
 /// The shards search what is in memory. The session log's leader reads the stored queues, those of sessions that subscribe
-/// to the topic first, up to ``maxStoredMessages`` and ``maxStoredBytes`` for all sessions together.
+/// to the topic first, up to `QueueSearch.maxMessages` and `QueueSearch.maxBytes` for all sessions together.
 package struct QueuedMessageSearch {
     package struct Holder: Sendable {
         package let clientID: String
@@ -14,8 +14,6 @@ package struct QueuedMessageSearch {
         package let isConnected: Bool
     }
 
-    package static let maxStoredMessages = QueueSearch.maxMessages
-    package static let maxStoredBytes = QueueSearch.maxBytes
     /// Messages in memory that one shard call searches, unless a single session has more.
     private static let batchMessages = 20_000
 

@@ -13,8 +13,6 @@ package struct SubscriberFacts: Sendable {
     /// Why it has recently dropped a message.
     package var loss: LossCause?
 
-    package init(limits: QueueLimits) { self.limits = limits }
-
     init(_ session: Session, shard: Shard) {
         limits = shard.context.settings.queueLimits
         isConnected = session.connection != nil

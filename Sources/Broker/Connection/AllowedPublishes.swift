@@ -49,11 +49,5 @@ struct AllowedPublishes {
         return entries
     }
 
-    /// For a client that is somebody else from now on.
-    mutating func forget() {
-        deallocate()
-        self = AllowedPublishes()
-    }
-
     func deallocate() { older?.deallocate() }
 }

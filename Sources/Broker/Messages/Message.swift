@@ -80,8 +80,6 @@ struct MessageView {
 
     /// Whether a copy without the publisher may get a reply. It would not know the publisher's mountpoint.
     var isReplyAuthorizedForCopy: Bool { traits.isReplyAuthorized && publisher?.access?.mountpoint.isEmpty != false }
-
-    func expired(now: Int64) -> Bool { traits.expiresAt <= now }
 }
 
 /// A message's 128-bit identity: time, node and a counter. Upper-case hex for people and rules.

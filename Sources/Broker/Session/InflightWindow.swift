@@ -252,9 +252,6 @@ struct InflightWindow {
         used.filter { $0.sequence <= sequence }.sorted(by: InflightEntry.isSentBefore)
     }
 
-    /// All of them, in the order of sending.
-    var inOrder: [InflightEntry] { used.sorted { $0.sequence < $1.sequence } }
-
     /// What has not been acknowledged at all, in the order of sending: for a session that ends.
     var unacknowledged: [InflightEntry] {
         used.filter { $0.phase == .published }.sorted { $0.sequence < $1.sequence }

@@ -78,15 +78,6 @@ struct MessageQueue {
     /// The message that is dropped first: the oldest QoS 0, then the oldest.
     mutating func popLeast() -> QueuedMessage? { popFirstUnacknowledged() ?? popFirst() }
 
-    /// The oldest message.
-    var first: QueuedMessage? {
-        guard let unacknowledged = unacknowledgedEntries.first else { return acknowledgedEntries.first?.message }
-        guard let acknowledged = acknowledgedEntries.first, acknowledged.number < unacknowledged.number else {
-            return unacknowledged.message
-        }
-        return acknowledged.message
-    }
-
     /// Takes time in proportion to the queue's length.
     func contains(_ id: MessageID) -> Bool {
         acknowledgedEntries.contains { $0.message.message.header.id == id }

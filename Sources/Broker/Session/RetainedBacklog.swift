@@ -22,9 +22,6 @@ struct RetainedBacklog {
     /// Whether there are any of QoS 1 or 2.
     var hasOthers: Bool { count > unacknowledged.count }
 
-    /// In the order in which they came, those of QoS 0 first.
-    var all: [RetainedDelivery] { unacknowledged + others.compactMap(\.self) }
-
     mutating func append(_ delivery: RetainedDelivery) {
         count += 1
         guard delivery.qos > 0 else {

@@ -9,8 +9,6 @@ protocol SessionClient: AnyObject {
     var owner: String? { get }
     /// Empty if it has none.
     var mountpoint: String { get }
-    /// Milliseconds since 1970.
-    var connectedAt: Int64 { get }
     var summary: ConnectionSummary { get }
     var isAwaitingSession: Bool { get }
     /// ``Endpoints/number`` if the peer has closed the connection; otherwise nil. May make a system call.

@@ -59,8 +59,6 @@ final class DelayedStore: Sendable {
     var count: Int { state.withLock { $0.messages.count } }
     var byteCount: Int { state.withLock { $0.bytes } }
 
-    func contains(_ id: MessageID) -> Bool { state.withLock { $0.messages[id] != nil } }
-
     /// All that wait, soonest first. Copies references; for administration.
     var all: [DelayedMessage] {
         state.withLock { Array($0.messages.values) }.sorted { $0.dueAt < $1.dueAt }

@@ -7,7 +7,6 @@ struct RetainedExpiry {
 
     /// The one that ends first.
     var first: RetainedLevel? { members.first }
-    var count: Int { members.count }
 
     /// Takes the level's present message in, in place of the one before; no expiry takes it out.
     mutating func update(_ level: RetainedLevel) {

@@ -73,7 +73,6 @@ extension MeshCore {
                 if let hello = connection.hello { adopt(connection, hello, peer) }
             case .failure(let failure):
                 if guessed.contains(address) {
-                    counters.failedDials += 1
                     dial(peer, afterMilliseconds: retry(peer))
                 } else {
                     failed(peer, failure)
@@ -83,7 +82,6 @@ extension MeshCore {
     }
 
     private func failed(_ peer: PeerState, _ failure: DialFailure) {
-        counters.failedDials += 1
         if failure.refusal != .duplicate { note(peer, failure.text) }
         if failure.refusal == .cookie { tell(.refusedBy(peer.name, .cookie)) }
         peer.refusedConnections = failure.isConnectionRefused ? peer.refusedConnections + 1 : 0

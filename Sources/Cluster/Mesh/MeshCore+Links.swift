@@ -12,7 +12,6 @@ extension MeshCore {
         peer.links += 1
         peer.failures = 0
         peer.refusedConnections = 0
-        counters.linksAdopted += 1
         if peer.address.isEmpty { peer.address = connection.remoteAddress }
         // From now on it says itself where it is.
         if peer.member != nil { peer.acquaintance = nil }
@@ -103,7 +102,6 @@ extension MeshCore {
         peer.peer = nil
         peer.outbox.close()
         for lane in peer.lanes { lane.reset() }
-        counters.downs += 1
         note(peer, reason)
         publish()
         logger.log(

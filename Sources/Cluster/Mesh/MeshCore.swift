@@ -110,10 +110,7 @@ final class MeshCore: @unchecked Sendable {
     /// Says in the log why somebody was turned away; not more than once in ten seconds for each reason.
     func complain(_ refusal: MeshRefusal, _ text: String, from address: String) {
         let now = loop.now
-        if let last = complaints[refusal], now - last < .seconds(10) {
-            counters.silencedComplaints += 1
-            return
-        }
+        if let last = complaints[refusal], now - last < .seconds(10) { return }
         complaints[refusal] = now
         // A node that has just been let in knows it before the others do.
         var metadata: Logger.Metadata = [

@@ -12,36 +12,17 @@ package struct MeshCounters: Sendable, Equatable {
         package var garbage = 0
         package var timedOut = 0
         package var closed = 0
-
-        package var total: Int {
-            cookie + version + evicted + membership + oversized + garbage + timedOut + closed
-        }
     }
 
     package var refused = Refused()
     package var handshakes = 0
-    package var failedDials = 0
-    package var linksAdopted = 0
     /// Links that came back within the failure time, and went on where they had stopped.
     package var linksResumed = 0
-    package var downs = 0
     /// Nodes given up since more waited for them than may.
     package var overflows = 0
     package var batchesSent = 0
-    package var batchesReceived = 0
-    package var batchesResent = 0
-    package var duplicatesDropped = 0
-    package var bytesSent = 0
-    package var bytesReceived = 0
     package var writes = 0
-    package var calls = 0
-    package var callsServed = 0
-    package var callsRefused = 0
     package var streamsOpened = 0
-    /// Bytes of all streams, both directions.
-    package var streamBytes = 0
-    /// Log lines left out since they would have repeated others.
-    package var silencedComplaints = 0
 }
 
 /// A link as `ctl cluster status` shows it.

@@ -12,11 +12,10 @@ extension BrokerConfiguration {
     /// Blocks on file reads.
     ///
     /// - Parameters:
-    ///   - ignoring: `SLUICE_` variables that mean something else to the caller.
     ///   - shared: what is set for all nodes; nil for what the data directory has of it, as far as it goes with
     ///     the file.
     package static func load(
-        file: String?, environment: Environment, ignoring: Set<String> = [], shared: SharedSettings? = nil,
+        file: String?, environment: Environment, shared: SharedSettings? = nil,
         catalogue: AccessCatalogue
     ) -> Loaded {
         let schema = (fields: fields(catalogue), catalogue: catalogue)
@@ -30,8 +29,8 @@ extension BrokerConfiguration {
             }
             source = SourceFile(name: file, bytes: bytes)
         }
-        let own = load(source, nil, environment, ignoring, schema)
-        if let shared { return shared.values.isEmpty ? own : load(source, shared, environment, ignoring, schema) }
+        let own = load(source, nil, environment, schema)
+        if let shared { return shared.values.isEmpty ? own : load(source, shared, environment, schema) }
         guard let directory = own.configuration?.node.dataDirectory else { return own }
         let path = directory + "/" + SharedSettings.fileName
         guard let bytes = environment.readFile(path) else { return own }
@@ -41,9 +40,9 @@ extension BrokerConfiguration {
         }
         // The file may have changed since: what does not go with it is left out.
         let (valid, left) = SharedSettings(tree).validPart {
-            load(source, $0, environment, ignoring, schema).problems.filter { $0.severity == .error }
+            load(source, $0, environment, schema).problems.filter { $0.severity == .error }
         }
-        var loaded = valid.values.isEmpty ? own : load(source, valid, environment, ignoring, schema)
+        var loaded = valid.values.isEmpty ? own : load(source, valid, environment, schema)
         loaded.problems += left.map { problem in
             var problem = problem
             problem.severity = .warning
@@ -63,7 +62,7 @@ extension BrokerConfiguration {
             }
             source = SourceFile(name: file, bytes: bytes)
         }
-        return load(source, nil, environment, [], (fields(catalogue), catalogue), onlyFinds: true)
+        return load(source, nil, environment, (fields(catalogue), catalogue), onlyFinds: true)
     }
 
     /// What is wrong with a part of a configuration by itself, where it stands. It may have dotted names.
@@ -74,7 +73,7 @@ extension BrokerConfiguration {
     }
 
     private static func load(
-        _ source: SourceFile, _ shared: SharedSettings?, _ environment: Environment, _ ignoring: Set<String>,
+        _ source: SourceFile, _ shared: SharedSettings?, _ environment: Environment,
         _ schema: (fields: FieldSet, catalogue: AccessCatalogue), onlyFinds: Bool = false
     ) -> Loaded {
         let parsed = YAMLParser.parse(source)
@@ -100,8 +99,7 @@ extension BrokerConfiguration {
             if let tree = parsed.documents.first { root = root.overlaid(by: tree) }
         }
         var variableProblems: [ConfigProblem] = []
-        let variables = environment.variables.filter { !ignoring.contains($0.key) }
-        root = EnvironmentOverrides.apply(variables, to: root, fields: schema.fields, &variableProblems)
+        root = EnvironmentOverrides.apply(environment.variables, to: root, fields: schema.fields, &variableProblems)
         if onlyFinds {
             root.content = .mapping((root.entries ?? []).filter { ["node", "cluster"].contains($0.name) })
         } else {

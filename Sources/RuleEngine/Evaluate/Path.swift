@@ -27,8 +27,6 @@ struct CompiledPath: @unchecked Sendable {
     /// Indexes that are looked up when the path is read.
     let variables: [Evaluator]
 
-    var isConstant: Bool { variables.isEmpty }
-
     func read(from root: Value, _ frame: EvaluationFrame) throws(EvaluationError) -> Value {
         var value = root
         if value.kind == .string {

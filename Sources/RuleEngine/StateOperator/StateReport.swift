@@ -13,7 +13,6 @@ package struct StateReport: Sendable {
         package let values: String
     }
 
-    package let kind: StatefulRule.Kind
     package let clock: Int64
     package let keys: Int
     package let bytes: Int
@@ -25,7 +24,6 @@ package struct StateReport: Sendable {
     package private(set) var entries: [Entry] = []
 
     init(_ state: StateOperator) {
-        kind = state.rule.kind
         clock = state.now
         keys = state.keyCount
         bytes = state.stateBytes

@@ -15,8 +15,6 @@ package final class RuleEditor: Sendable {
         package var changed: [String]
         package var removed: [String]
 
-        package var isEmpty: Bool { added.isEmpty && changed.isEmpty && removed.isEmpty }
-
         init(from before: [String: OwnedRuleObject], to after: [String: OwnedRuleObject]) {
             added = after.keys.filter { before[$0] == nil }.sorted()
             changed = after.filter { id, new in before[id].map { $0.object.hash != new.object.hash } ?? false }.keys

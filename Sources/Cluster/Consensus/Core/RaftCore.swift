@@ -70,7 +70,6 @@ final class RaftCore {
     /// May fall on a follower.
     var commitIndex: UInt64 { core.pointee.commit_index }
     var storedIndex: UInt64 { core.pointee.last_stored }
-    var isTransferring: Bool { raft_transferee(core) != 0 }
     /// When a follower or candidate starts an election.
     var electionDeadline: Int64 { Int64(raft_timeout(core)) }
 

@@ -88,9 +88,6 @@ package final class MetaStore: Sendable {
         }
     }
 
-    /// The state of the engine; nil for a replicant.
-    package var status: ConsensusStatus? { ways.withLock { $0.consensus }?.status }
-
     // MARK: Propose
 
     /// Carries a command out. The completion comes once, from any thread, when this node has applied it too.

@@ -127,9 +127,6 @@ package final class ReplicaFollower: Sendable {
 
     package func stop() { state.withLock { $0.isStopped = true } }
 
-    /// Whom it follows.
-    package var core: NodeName? { state.withLock { $0.core } }
-
     private func next() {
         let (isStopped, core, snapshot) = state.withLock { ($0.isStopped, $0.core, $0.snapshot) }
         guard !isStopped else { return }

@@ -62,8 +62,6 @@ package struct RuleBundle: Hashable, Sendable {
     }
 
     /// Over the names and hashes of the objects, in any order.
-    package var hash: UInt64 { Self.hash(objects) }
-
     package static func hash(_ objects: [RuleObject]) -> UInt64 {
         objects.map { "\($0.id) \(metaHex($0.hash))\n" }.sorted().reduce(metaHash([])) { metaHash($1.utf8, $0) }
     }

@@ -102,7 +102,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         lastHeard = now
         peer?.lastHeard = now
         peer?.bytesReceived += buffer.readableBytes
-        core.counters.bytesReceived += buffer.readableBytes
         while connection.isOpen, buffer.readableBytes > 0 {
             let problem = buffer.readWithUnsafeReadableBytes { bytes in
                 partial.isEmpty ? readFrame(bytes) : completeFrame(bytes)
@@ -178,15 +177,11 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard let peer, isResumed, let identity = peer.peer else { return "unexpected batch" }
         guard header.detail >= 1, Int(header.detail) <= peer.lanes.count else { return "a batch for an unknown lane" }
         let lane = peer.lanes[Int(header.detail) - 1]
-        if header.number <= lane.received {
-            core.counters.duplicatesDropped += 1
-            return nil
-        }
+        if header.number <= lane.received { return nil }
         guard header.number == lane.received + 1 else { return "a batch is missing" }
         lane.received = header.number
         owedBytes += payload.count
         peer.batchesReceived += 1
-        core.counters.batchesReceived += 1
         if let owner = core.owners[Int(header.detail) - 1] {
             owner.received(payload, from: identity)
         } else {
@@ -238,7 +233,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             call.completion(.failure(.timedOut))
         }
         calls[id] = PendingCall(timeout: timeout, completion: completion)
-        core.counters.calls += 1
         lastUsed = core.loop.now
         control.writeFrame(.request, detail: method.rawValue, number: id, body: body)
         pump()
@@ -257,7 +251,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard serving.count < Self.mostCalls, serving.insert(id).inserted else {
             return refuse(id, "too many calls are in progress")
         }
-        core.counters.callsServed += 1
         handler(peer?.peer ?? hello.peer(slot: -1), [UInt8](payload)) { [weak self, core] result in
             core.execute { [weak self] in self?.answer(id, result) }
         }
@@ -278,7 +271,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     }
 
     private func refuse(_ id: UInt64, _ reason: String) {
-        core.counters.callsRefused += 1
         control.writeFrame(.response, detail: 1, number: id, body: Array(reason.utf8.prefix(4096)))
     }
 
@@ -303,7 +295,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             guard count > 0 else { return }
             hasWritten = true
             peer?.bytesSent += count
-            core.counters.bytesSent += count
             core.counters.writes += 1
             connection.write(scratch)
         }
@@ -323,8 +314,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
                     lane.highest = batch.number
                     peer.batchesSent += 1
                     core.counters.batchesSent += 1
-                } else {
-                    core.counters.batchesResent += 1
                 }
             }
         }

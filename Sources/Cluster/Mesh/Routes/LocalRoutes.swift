@@ -43,7 +43,6 @@ package struct LocalRoutes {
 
     /// Entries that are in force.
     package var count: Int { places.count }
-    package var hasChanges: Bool { !changed.isEmpty }
 
     /// Counts subscriptions that came, went, or changed their state.
     /// - Returns: the entry's last addition, which may be an earlier subscription's.

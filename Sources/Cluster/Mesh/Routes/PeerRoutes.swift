@@ -48,8 +48,6 @@ package struct PeerRoutes {
     /// A dump has come to its end, and everything since has been applied.
     package var isCurrent: Bool { hasBegun && dump == nil && !awaitsDump }
 
-    package subscript(key: RouteKey) -> RouteValue? { entries[key]?.value }
-
     /// Takes a batch in.
     /// - Parameter changes: gets what becomes different by it, in order.
     package mutating func apply(_ batch: Bytes, changes: inout [RouteChange]) -> Outcome {

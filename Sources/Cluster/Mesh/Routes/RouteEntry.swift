@@ -34,7 +34,6 @@ package struct RouteKey: Hashable, Sendable {
     }
 
     package var filter: String { withParts { filter, _ in String(decoding: filter, as: UTF8.self) } }
-    package var group: String? { isShared ? withParts { _, group in String(decoding: group, as: UTF8.self) } : nil }
 }
 
 /// What a node says of one of its entries.

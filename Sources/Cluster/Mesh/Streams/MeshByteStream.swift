@@ -67,7 +67,6 @@ package final class MeshByteStream: Sendable {
     private func flush() {
         let bytes = state.withLock { exchange(&$0.outbound, with: ByteBuffer()) }
         guard bytes.readableBytes > 0 else { return }
-        core.counters.streamBytes += bytes.readableBytes
         connection.write(bytes)
     }
 }
@@ -76,7 +75,6 @@ extension MeshByteStream: ConnectionUser {
     var mayRead: Bool { state.withLock { $0.inbound.readableBytes < Self.capacity } }
 
     func received(_ buffer: inout ByteBuffer) {
-        core.counters.streamBytes += buffer.readableBytes
         state.withLock { state in
             if state.inbound.readerIndex >= state.inbound.readableBytes { state.inbound.discardReadBytes() }
             state.inbound.writeBuffer(&buffer)

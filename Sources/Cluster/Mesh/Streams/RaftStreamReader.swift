@@ -29,7 +29,6 @@ final class RaftStreamReader: ConnectionUser {
     }
 
     func received(_ buffer: inout ByteBuffer) {
-        core.counters.streamBytes += buffer.readableBytes
         core.activity.noteHeard(stream)
         guard partial.readableBytes > 0 else { return consume(&buffer) }
         var joined = exchange(&partial, with: ByteBuffer())

@@ -64,7 +64,6 @@ final class RaftStreamWriter: ConnectionUser, @unchecked Sendable {
             // The socket may call back, and reuse `scratch`.
             let bytes = scratch
             if scratch.capacity > 2 * Self.writeSize { scratch = ByteBuffer() }
-            core.counters.streamBytes += bytes.readableBytes
             outbox.unflushed.store(bytes.readableBytes, ordering: .relaxed)
             if bytes.readableBytes > 0 { connection.write(bytes) }
         }

@@ -81,7 +81,6 @@ package final class SessionLogClient: @unchecked Sendable {
 
     /// One atomic load.
     package var state: SessionLogState { SessionLogState(rawValue: flags.load(ordering: .acquiring)) }
-    package var isReplicated: Bool { state.contains(.replicated) }
     package var refusesWrites: Bool { state.refusesWrites }
 
     /// Rises each time the node is fenced.

@@ -51,7 +51,7 @@ package struct FieldSet: Sendable {
     package func read(_ node: YAMLNode, _ context: inout ReadContext) -> ConfigValues? {
         let before = context.errorCount
         let entries = mappingEntries(node, &context) ?? []
-        var values = ConfigValues(node: node, path: context.path, fields: fields)
+        var values = ConfigValues(node: node, fields: fields)
         for entry in entries { read(entry, into: &values, &context) }
         if context.errorCount == before, isOff(values) { return values }
         if node.kind == .mapping || node.isNull {
@@ -173,24 +173,21 @@ package struct FieldSet: Sendable {
 package struct ConfigValues: Sendable {
     /// The mapping itself; where it is absent, the place of what it would stand in.
     package let node: YAMLNode
-    /// The keys from the root to here.
-    package let path: [String]
     /// All that may stand in the mapping.
     let fields: [any ConfigField]
     var storage: [String: any Sendable] = [:]
     package internal(set) var nodes: [String: YAMLNode] = [:]
 
-    init(node: YAMLNode, path: [String], fields: [any ConfigField]) {
+    init(node: YAMLNode, fields: [any ConfigField]) {
         self.fields = fields
         self.node = node
-        self.path = path
     }
 
     /// What an empty mapping gives, for sets without required keys.
     package static let defaults = ConfigValues(
         node: YAMLNode(
             .mapping([]), style: .block, source: SourceFile(name: "defaults", bytes: []),
-            start: SourcePosition(line: 1, column: 1), end: SourcePosition(line: 1, column: 1)), path: [], fields: [])
+            start: SourcePosition(line: 1, column: 1), end: SourcePosition(line: 1, column: 1)), fields: [])
 
     /// The value or its default. The field must belong to the set that was read.
     package subscript<Value>(_ field: Field<Value>) -> Value {

@@ -18,7 +18,6 @@ package struct YAMLNode: Sendable {
     package var end: SourcePosition
     /// As written, `nil` when there is none. Only YAML's own tags are let in.
     package var tag: String?
-    package var anchor: String?
     /// The scalar's text before load-time references in it were replaced; nil when there were none.
     package var uninterpolated: String?
     /// The references that were replaced, in their order.
@@ -36,7 +35,7 @@ package struct YAMLNode: Sendable {
 
     package init(
         _ content: Content, style: Style, source: SourceFile, start: SourcePosition, end: SourcePosition,
-        tag: String? = nil, anchor: String? = nil
+        tag: String? = nil
     ) {
         self.content = content
         self.style = style
@@ -44,7 +43,6 @@ package struct YAMLNode: Sendable {
         self.start = start
         self.end = end
         self.tag = tag
-        self.anchor = anchor
     }
 
     package var kind: Kind {

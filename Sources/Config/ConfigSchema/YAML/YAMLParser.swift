@@ -99,7 +99,7 @@ package struct YAMLParser {
         if case .alias(let name) = event.kind { return try alias(name, event, depth: depth) }
         var made = YAMLNode(
             .scalar(""), style: .plain, source: source, start: contentStart(event),
-            end: source.position(ofScalar: event.end), tag: event.tag, anchor: event.anchor)
+            end: source.position(ofScalar: event.end), tag: event.tag)
         var size = Size()
         switch event.kind {
         case .scalar(let text, let style):

@@ -26,7 +26,6 @@ package struct SinkStatus: Sendable {
     package internal(set) var lastErrorAge: Duration?
     /// Why a row has last failed or expired, whatever errors have followed.
     package internal(set) var lossCause: String?
-    package internal(set) var isCongested = false
     /// Its rows take at least half of `buffer.max_bytes`.
     package internal(set) var isHalfFull = false
     package internal(set) var problems: [QueueHealth.Problem] = []

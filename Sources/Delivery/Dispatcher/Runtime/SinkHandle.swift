@@ -192,7 +192,6 @@ package final class SinkHandle: Sendable {
         (status.lastError, status.lastErrorAge) = (error?.text, error.map { .nanoseconds(max(0, now - $0.at)) })
         status.concurrencyLimit = report.concurrencyLimit
         status.lossCause = [report.lastLoss, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
-        status.isCongested = inbox.isCongested
         status.isHalfFull = roomForReplay <= 0
         status.isDraining = orders.mode != .running || orders.stopAt != nil
         status.isPaused = queue.isPaused

@@ -5,7 +5,6 @@ import Synchronization
 ///
 /// Nothing changes after `init`; PCRE2 allows the use of the compiled code from many threads at once.
 package final class AccessPattern: Sendable {
-    package let source: String
     /// No other pattern has it, also none that is gone.
     let number: UInt64
     private static let numbers = Atomic<UInt64>(0)
@@ -14,7 +13,6 @@ package final class AccessPattern: Sendable {
     private nonisolated(unsafe) let limits: OpaquePointer
 
     package init(_ source: String) throws(AccessRuleError) {
-        self.source = source
         var error: CInt = 0
         var offset = 0
         let bytes = source.bytes
