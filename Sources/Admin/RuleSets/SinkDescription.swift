@@ -1,3 +1,4 @@
+import Broker
 import RuleEngine
 import RuleFiles
 import Sinks
@@ -61,18 +62,5 @@ extension SinkDescription {
             type: action.type, name: action.name, origin: action.origin.description, isEnabled: action.isEnabled,
             owner: action.owner, alias: action.inlineName, url: action.sinkType.maskedURL(action.configuration),
             retention: action.sinkType.retention(action.configuration))
-    }
-}
-
-extension CompiledRule {
-    /// The filters and event topics of FROM.
-    var topicNames: [String] {
-        topics.compactMap { topic in
-            switch topic {
-            case .filter(let filter), .invalid(let filter): filter
-            case .event(let event): event.topics.first
-            case .source(let id): RuleTopic.sourcePrefix + id
-            }
-        }
     }
 }

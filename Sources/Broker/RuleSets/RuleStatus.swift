@@ -1,5 +1,5 @@
 import Dispatcher
-import RuleEngine
+package import RuleEngine
 import RuleState
 
 /// A rule as administration shows it: what it is and what it has counted.
@@ -131,4 +131,17 @@ extension RuleStatus.Action {
 private func zip<A, B, Result>(_ first: A?, _ second: B?, _ body: (A, B) -> Result) -> Result? {
     guard let first, let second else { return nil }
     return body(first, second)
+}
+
+extension CompiledRule {
+    /// The filters and event topics of FROM.
+    package var topicNames: [String] {
+        topics.compactMap { topic in
+            switch topic {
+            case .filter(let filter), .invalid(let filter): filter
+            case .event(let event): event.topics.first
+            case .source(let id): RuleTopic.sourcePrefix + id
+            }
+        }
+    }
 }
