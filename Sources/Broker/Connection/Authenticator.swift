@@ -37,11 +37,11 @@ final class Authenticator {
         if isBanned(packet, from: connection) { return admission.refuseLogin(connection, .banned, packet) }
         let (endpoints, listener) = (connection.endpoints, connection.listener)
         let hasCredentials = packet.username != nil || packet.password != nil || endpoints.certificate != nil
-        if listener.authentication == .quickDeny, !hasCredentials {
+        if case .quickDeny = listener.authentication, !hasCredentials {
             return refuse(packet, .noCredentials, isAnonymous: true, for: connection)
         }
         let request = request(for: packet, from: connection)
-        guard listener.authentication != .off, let chain = access?.authenticationChain(on: listener.id) else {
+        guard listener.authentication.isEnabled, let chain = access?.authenticationChain(on: listener.id) else {
             guard access?.login(on: listener.id)?.state != .closed else {
                 return refuse(packet, .noAuthenticator, isAnonymous: true, for: connection)
             }
@@ -95,7 +95,7 @@ final class Authenticator {
             clientID: packet.clientID, username: packet.username, password: packet.password,
             peerHost: endpoints.peerHost, peerPort: endpoints.peerPort, listenerID: connection.listener.id,
             protocolName: packet.version.protocolName, certificate: endpoints.certificate,
-            isUsernameCertified: context.settings.certificateAsUsername != .disabled && endpoints.certificate != nil)
+            isUsernameCertified: context.settings.certificateAsUsername.isEnabled && endpoints.certificate != nil)
         for initializer in context.settings.attributeInitializers {
             initializer.apply(to: &request) { name in packet.properties.userProperties.last { $0.name == name }?.value }
         }

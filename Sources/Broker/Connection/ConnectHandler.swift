@@ -164,15 +164,15 @@ final class ConnectHandler {
     /// - Returns: false for a TLS client, here or at a proxy, that has no such name.
     private func applyCertificateNames(to packet: inout ConnectPacket, from connection: Connection) -> Bool {
         let (asUsername, asClientID) = (context.settings.certificateAsUsername, context.settings.certificateAsClientID)
-        guard asUsername != .disabled || asClientID != .disabled else { return true }
+        guard asUsername.isEnabled || asClientID.isEnabled else { return true }
         guard let certificate = connection.endpoints.certificate else {
             return !connection.listener.usesTLS && !connection.endpoints.isBehindTLS
         }
-        if asUsername != .disabled {
+        if asUsername.isEnabled {
             guard let name = Self.name(asUsername, in: certificate) else { return false }
             packet.username = name
         }
-        if asClientID != .disabled {
+        if asClientID.isEnabled {
             guard let name = Self.name(asClientID, in: certificate) else { return false }
             packet.clientID = name
         }

@@ -46,7 +46,7 @@ final class EnhancedAuthenticator {
         if authenticator.isBanned(packet, from: connection) {
             return admission.refuseLogin(connection, .banned, packet)
         }
-        guard connection.listener.authentication != .off,
+        guard connection.listener.authentication.isEnabled,
             let exchange = exchange(method, packet, connection)
         else {
             // [MQTT-4.12.0-1]

@@ -49,7 +49,9 @@ final class MovingSessions {
 
     /// Higher than a session's own limits, because its client is online and may take every message.
     private var parkingLimits: QueueLimits {
-        let limits = context.settings.queueLimits
-        return QueueLimits(messages: max(limits.messages, 100_000), bytes: max(limits.bytes, 64 << 20))
+        var limits = context.settings.queueLimits
+        limits.messages = max(limits.messages, 100_000)
+        limits.bytes = max(limits.bytes, 64 << 20)
+        return limits
     }
 }

@@ -4,7 +4,12 @@ import Sessions
 
 extension SharedStrategy {
     /// It promises one member for a publisher or topic, whatever the QoS.
-    var isFixed: Bool { self == .sticky || self == .hashTopic || self == .hashClientID }
+    var isFixed: Bool {
+        switch self {
+        case .sticky, .hashTopic, .hashClientID: true
+        case .random, .local, .roundRobin, .roundRobinPerGroup: false
+        }
+    }
 
     /// How the session log chooses among a group's persistent members; nil unless the strategy is fixed.
     func fixedChoice(topic: Bytes, client: Bytes) -> (choice: Publish.Choice, turn: UInt32)? {

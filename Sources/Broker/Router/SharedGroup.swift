@@ -127,10 +127,11 @@ struct GroupSnapshot {
     ) -> SharedChoice? {
         if chooser.isForNode { return chooseForNode(chooser, &sticky, &random) }
         guard !isEmpty else { return nil }
-        if chooser.strategy == .sticky, let chosen = sticky[ObjectIdentifier(group)]?.choice, holds(chosen, remote) {
+        if case .sticky = chooser.strategy, let chosen = sticky[ObjectIdentifier(group)]?.choice, holds(chosen, remote)
+        {
             return chosen
         }
-        if chooser.strategy == .local, !members.isEmpty, !remote.isEmpty,
+        if case .local = chooser.strategy, !members.isEmpty, !remote.isEmpty,
             let here = firstOnline(from: turn(members.count, chooser, &random))
         {
             return .member(here)
@@ -138,7 +139,7 @@ struct GroupSnapshot {
         let chosen =
             remote.isEmpty
             ? chooseHere(chooser, &random) : SharedRing(members, remote).choose { turn($0, chooser, &random) }
-        if chooser.strategy == .sticky, let chosen {
+        if case .sticky = chooser.strategy, let chosen {
             sticky[ObjectIdentifier(group)] = StickyChoice(group: group, choice: chosen)
         }
         return chosen
@@ -162,7 +163,7 @@ struct GroupSnapshot {
         default: break
         }
         let chosen = chooseHere(chooser, &random)
-        if chooser.strategy == .sticky {
+        if case .sticky = chooser.strategy {
             sticky[ObjectIdentifier(group)] = StickyChoice(group: group, choice: chosen)
         }
         return chosen

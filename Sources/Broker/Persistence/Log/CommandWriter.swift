@@ -168,10 +168,12 @@ final class CommandWriter {
 
     private func choice(in group: SharedGroup, for message: MessageView) -> (Publish.Choice, UInt32) {
         if let fixed = strategy.fixedChoice(topic: message.topic, client: message.publisherName) { return fixed }
-        guard strategy == .random || strategy == .local else {
+        switch strategy {
+        case .random: return (.byTurn, .random(in: 0 ... .max, using: &context.random))
+        case .local: return (.local, .random(in: 0 ... .max, using: &context.random))
+        default:
             return (.byTurn, UInt32(truncatingIfNeeded: group.nextStored.wrappingAdd(1, ordering: .relaxed).oldValue))
         }
-        return (strategy == .local ? .local : .byTurn, .random(in: 0 ... .max, using: &context.random))
     }
 
     /// - Parameter walSequence: of the shard's last commit to the node's own WAL.
