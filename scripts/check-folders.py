@@ -58,6 +58,7 @@ LAYERS = {
         "Query",
     ],
     "Cluster/Consensus": ["Interface", "Messages", "Log", "Released", "Core", "Group", "Node"],
+    "Cluster/Sessions": ["Format", "State", "Machine"],
     "Delivery/RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
     "Delivery/Dispatcher": [
         "Settings",

@@ -3,7 +3,6 @@ import Storage
 
 /// The life of sessions in the machine: who holds them, their subscriptions and their QoS 2 flows.
 struct SessionTable {
-    static let queuePrefix = UInt8(ascii: "s")
     /// The window in which a holder gets the messages of an ended session.
     private static let drainWindow: UInt16 = 256
 
@@ -88,7 +87,7 @@ struct SessionTable {
 
     func makePersistent(_ session: SessionState) throws(StorageError) {
         session.status.isPersistent = true
-        if session.stored == nil { session.stored = try state.makeQueue(id: session.id, name: [Self.queuePrefix]) }
+        if session.stored == nil { session.stored = try state.makeQueue(id: session.id, name: [MachineState.queuePrefix]) }
     }
 
     // MARK: Ending

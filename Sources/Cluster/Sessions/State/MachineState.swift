@@ -31,6 +31,8 @@ final class MachineState {
     }
 
     static let format: UInt8 = 1
+    /// The name of a session's queue in the store.
+    static let queuePrefix = UInt8(ascii: "s")
 
     let store: DurableStore
     let batch: StoreBatch

@@ -93,7 +93,7 @@ struct StateLoader {
     private func loadQueues() throws(StorageError) {
         for queue in state.store.queues() {
             state.lastID = max(state.lastID, queue.id)
-            guard queue.name.first == SessionTable.queuePrefix else { continue }
+            guard queue.name.first == MachineState.queuePrefix else { continue }
             guard let session = state.sessionsByID[queue.id] else {
                 state.batch.drop(queue)
                 continue
@@ -106,7 +106,7 @@ struct StateLoader {
         }
         for session in state.sessionsByID.values where session.status.isPersistent {
             if session.stored == nil {
-                session.stored = try state.makeQueue(id: session.id, name: [SessionTable.queuePrefix])
+                session.stored = try state.makeQueue(id: session.id, name: [MachineState.queuePrefix])
             }
             session.stored?.skip(to: session.status.sentBelow)
         }
