@@ -73,7 +73,10 @@ struct StateLoader {
             (state.lastEpoch, state.lastID) = (max(state.lastEpoch, epoch), max(state.lastID, id))
         }
         try Self.read(.subscriptions, of: state) { id, filter, input in
-            guard let session = state.sessionsByID[id] else { return orphans.append((.subscriptions, id, filter)) }
+            // Damage may have taken the record that removed an ended session's subscription.
+            guard let session = state.sessionsByID[id], session.endReason == nil else {
+                return orphans.append((.subscriptions, id, filter))
+            }
             let subscription = StoredSubscription(&input)
             session.subscriptions[filter] = subscription
             _ = state.subscriptions.add(subscription, of: session)
