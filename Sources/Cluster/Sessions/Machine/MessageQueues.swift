@@ -114,6 +114,7 @@ final class MessageQueues {
             session.queue.count - inflight > maxMessages || session.queue.bytes - inflightBytes > maxBytes
         {
             let position = session.queue[first].position
+            assert(position >= status.sentBelow, "A message that may have been sent is never dropped.")
             state.observer?.dropping(session, position: position)
             _ = remove(position..<position + 1, from: session)
         }

@@ -44,6 +44,7 @@ struct NodeTable {
     }
 
     private func spread(over heirs: [UInt64], from isGone: (_ run: UInt64) -> Bool) throws(StorageError) {
+        assert(heirs.allSatisfy { state.nodes[$0]?.isFenced == false }, "An heir is registered and not fenced.")
         let sessions = state.sessionsByEpoch.values.filter { isGone($0.run) }.sorted { $0.epoch < $1.epoch }
         for (index, session) in sessions.enumerated() {
             let (turn, heir) = index.quotientAndRemainder(dividingBy: heirs.count)

@@ -43,6 +43,7 @@ struct SessionTable {
     }
 
     func create(_ client: [UInt8]) -> SessionState {
+        assert(state.sessionsByClient[client] == nil, "A client has one session that has not ended.")
         let session = SessionState(id: state.nextID(), client: client)
         state.sessionsByClient[client] = session
         return session
@@ -112,6 +113,8 @@ struct SessionTable {
     }
 
     func delete(_ session: SessionState) throws(StorageError) {
+        assert(session.subscriptions.isEmpty, "The index does not retain a session, so its subscriptions go first.")
+        assert(state.sessionsByClient[session.client] !== session, "A session ends before it is deleted.")
         if let stored = session.stored { state.batch.drop(stored) }
         (state.sessionsByEpoch[session.epoch], state.sessionsByID[session.id]) = (nil, nil)
         (session.epoch, session.stored, session.queue) = (0, nil, SessionQueue())

@@ -67,6 +67,7 @@ final class MachineState {
 
     func nextID() -> UInt64 {
         lastID += 1
+        assert(sessionsByID[lastID] == nil, "An id is given out once.")
         return lastID
     }
 
@@ -76,6 +77,7 @@ final class MachineState {
 
     func nextEpoch() -> UInt64 {
         lastEpoch += 1
+        assert(sessionsByEpoch[lastEpoch] == nil, "An epoch is granted once.")
         return lastEpoch
     }
 
@@ -105,6 +107,15 @@ final class MachineState {
     }
 
     func save(_ session: SessionState) throws(StorageError) {
+        assert(
+            sessionsByEpoch[session.epoch] === session && sessionsByID[session.id] === session,
+            "A session is found by its epoch and by its id.")
+        assert(
+            session.endReason == nil || session.subscriptions.isEmpty && sessionsByClient[session.client] !== session,
+            "An ended session has neither subscriptions nor a client.")
+        assert(
+            !session.status.isPersistent || session.status.sentBelow <= session.stored?.nextPosition ?? .max,
+            "A new message does not count as sent.")
         try set(.sessions, session.id) { value in
             for number in [session.epoch, session.run, session.origin] { value.append(littleEndian: number) }
             session.header.append(to: value)

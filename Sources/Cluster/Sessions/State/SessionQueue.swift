@@ -38,6 +38,7 @@ package struct SessionQueue {
         guard !indices.isEmpty else { return false }
         for index in indices { bytes -= entries[index].note.size }
         entries.removeSubrange(indices)
+        assert(entries.isEmpty ? bytes == 0 : bytes >= 0, "A queue's size is that of its messages.")
         if entries.isEmpty, indices.count > 256 { entries = [] }
         return true
     }

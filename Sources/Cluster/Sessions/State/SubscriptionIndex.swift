@@ -103,6 +103,7 @@ final class SubscriptionIndex {
     /// - Returns: the filter, if no other session has it.
     func remove(_ subscription: StoredSubscription, of session: SessionState) -> FilterKey? {
         let key = FilterKey(subscription)
+        assert(filters[key] != nil, "The index has every subscription of a session.")
         if key.group.isEmpty {
             let isExclusive = subscription.filter.count != key.filter.utf8.count
             _ = Array(key.filter.utf8).withUnsafeBytes { filter in
@@ -124,6 +125,7 @@ final class SubscriptionIndex {
     private func noteChange(of key: FilterKey, in session: SessionState, by change: Int) {
         if !key.group.isEmpty {
             session.sharedSubscriptions += change
+            assert(session.sharedSubscriptions >= 0, "A session leaves only groups that it has joined.")
             groupVersion += 1
         } else if filters[key] ?? 0 >= Broadcast.minSessions {
             broadcastFilters.insert(key)

@@ -11,6 +11,7 @@ struct DeadLetterIndex {
     var end: UInt64 = 0
 
     mutating func add(_ letter: DeadLetter, at position: UInt64) {
+        assert(position >= end, "Dead letters are indexed once, in ascending order.")
         let owner = Owner(key: letter.key, sink: letter.sink)
         if runs.last?.owner != owner { runs.append((position, owner)) }
         end = position + 1

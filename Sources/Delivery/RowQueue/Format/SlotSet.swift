@@ -8,6 +8,7 @@ package struct SlotSet: Sendable, Equatable {
     private var bits: UInt64 = 0
 
     package init(partitions: [Int], of count: Int) {
+        assert(partitions.allSatisfy { (0..<count).contains($0) }, "A sender has only partitions that exist.")
         self.partitions = partitions
         self.count = count
         for partition in partitions {

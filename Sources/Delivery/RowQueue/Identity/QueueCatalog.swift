@@ -22,8 +22,9 @@ struct QueueCatalog: Sendable, Equatable {
         /// What control records call a partition's lease.
         func key(ofPartition partition: Int) -> UInt64 { key &+ UInt64(partition) }
 
-        /// Later than that of any of its leases.
-        var nextEpoch: UInt64 { (leases.map(\.epoch).max() ?? 0) + 1 }
+        /// The latest of its leases' epochs.
+        var lastEpoch: UInt64 { leases.map(\.epoch).max() ?? 0 }
+        var nextEpoch: UInt64 { lastEpoch + 1 }
     }
 
     struct Lease: Sendable, Equatable {
@@ -53,7 +54,12 @@ struct QueueCatalog: Sendable, Equatable {
     func index(of key: UInt64) -> Int? { entries.firstIndex { $0.key == key } }
     func index(of stream: StreamName) -> Int? { entries.firstIndex { $0.streams.contains(stream) } }
 
-    mutating func update(at index: Int, _ change: (inout Entry) -> Void) { change(&entries[index]) }
+    mutating func update(at index: Int, _ change: (inout Entry) -> Void) {
+        let epoch = entries[index].lastEpoch
+        change(&entries[index])
+        assert(!entries[index].leases.isEmpty, "A queue has at least one partition.")
+        assert(entries[index].lastEpoch >= epoch, "A queue's epoch never falls.")
+    }
 
     /// Whether it has followed this rule set, or a later one.
     func includes(_ manifest: RuleManifest) -> Bool {

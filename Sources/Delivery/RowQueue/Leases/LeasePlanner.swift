@@ -122,6 +122,7 @@ package struct LeasePlanner {
     }
 
     private mutating func begin(_ queue: Queue, to core: String, _ now: Int64) -> String {
+        assert(queue.candidates.contains(core), "A lease goes only to a core that can run its action.")
         if let previous = steps[queue.key]?.core ?? queue.holder { count(queue, on: previous, -1) }
         count(queue, on: core, 1)
         steps[queue.key] = (queue.epoch, core, now)

@@ -19,6 +19,7 @@ package final class SharedQueueTable {
 
     /// The queues that have got entries or metadata since the last call.
     package func takeGrown() -> [StoredQueue] {
+        assert(grown.keys.allSatisfy { byID[$0] != nil }, "A dropped queue does not grow.")
         current = nil
         return grown.isEmpty ? [] : Array(exchange(&grown, with: [:]).values)
     }
@@ -68,6 +69,7 @@ package final class SharedQueueTable {
     }
 
     private func add(_ queue: StoredQueue) -> StoredQueue {
+        assert(byID[queue.id] == nil, "Each queue has an id of its own.")
         byName[queue.name] = queue
         byID[queue.id] = queue
         return queue

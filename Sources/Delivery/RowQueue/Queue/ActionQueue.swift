@@ -256,7 +256,12 @@ package final class ActionQueue: Sendable {
         if isFirst { noteChange() }
     }
 
-    func endLocalWrite() { state.withLock { $0.localWriters -= 1 } }
+    func endLocalWrite() {
+        state.withLock { state in
+            assert(state.localWriters > 0, "A local write ends once.")
+            state.localWriters -= 1
+        }
+    }
 
     /// Nil while a writer has local rows that it has not committed.
     var settledLocalWrites: Int? { state.withLock { $0.localWriters == 0 ? $0.localWrites : nil } }
@@ -264,8 +269,10 @@ package final class ActionQueue: Sendable {
     /// Lets new rows go to the shared log, unless one was written locally since ``settledLocalWrites`` had that value.
     func endMove(after writes: Int) -> Bool {
         state.withLock { state in
-            if state.localWrites == writes { set([.hasLocalRows, .awaitsMove, .moveStalled], false) }
-            return state.localWrites == writes
+            guard state.localWrites == writes else { return false }
+            assert(state.localWriters == 0, "A move ends only when all local rows are committed.")
+            set([.hasLocalRows, .awaitsMove, .moveStalled], false)
+            return true
         }
     }
 

@@ -54,6 +54,7 @@ package final class QueueLease: @unchecked Sendable {
         self.sources = sources
         self.queue = queue
         let epochs = sources.shared?.epochs ?? [0]
+        assert(epochs.contains { $0 != nil }, "A lease of the shared rows has at least one partition.")
         slots = SlotSet(partitions: epochs.indices.filter { epochs[$0] != nil }, of: epochs.count)
         scanner = LeaseScanner(sources, slots, of: queue)
     }

@@ -70,6 +70,7 @@ final class RowMover {
     }
 
     private func submit() -> ReadResult {
+        assert(commit == nil, "One batch moves at a time, so that the rows keep their order.")
         guard !runs.isEmpty else { return .complete }
         let binding = queue.binding
         let name = binding.sharedStream.bytes

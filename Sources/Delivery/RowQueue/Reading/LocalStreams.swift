@@ -64,7 +64,10 @@ final class LocalStreams: Sendable {
         return queue
     }
 
-    func close(_ id: UInt64) { state.withLock { _ = $0.open.remove(id) } }
+    func close(_ id: UInt64) {
+        let wasOpen = state.withLock { $0.open.remove(id) != nil }
+        assert(wasOpen, "A stream has one writer, which closes it once.")
+    }
 
     /// Drops the empty streams that have no writer.
     func sweep() {

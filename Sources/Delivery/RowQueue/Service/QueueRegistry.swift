@@ -39,6 +39,7 @@ final class QueueRegistry: Sendable {
             state.clusterID = manifest.clusterID
             bindAll(&state)
             let queues = keys.compactMap { state.queues[$0] }
+            assert(queues.count == manifest.actions.count, "Every action has a queue.")
             if let early = state.early { state.early = (early.manifests + [manifest], queues) } else { save(&state) }
             return queues
         }
@@ -86,6 +87,7 @@ final class QueueRegistry: Sendable {
             if !isNewRun, old.entry.action.releasedStream == entry.action.releasedStream {
                 binding.localRank = old.localRank
             }
+            assert(isNewRun || binding.localRank >= old.localRank, "A writer moves to higher ranks only.")
             if binding != old || isNewRun { queue.bind(binding) }
         }
     }

@@ -93,6 +93,7 @@ final class QueueSupervisor {
 
     /// - Returns: milliseconds after which to be called again.
     func pump(_ shared: SharedQueues) -> Int64? {
+        assert(mover == nil || lease?.hasLocal != true, "Local rows are not sent and moved at the same time.")
         var delay = mover?.step()
         if mover?.isFinished == true { queue.noteChange() }
         guard let lease, !lease.isReleased else { return delay }
