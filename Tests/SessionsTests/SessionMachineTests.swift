@@ -1,11 +1,12 @@
 import Buffers
 import Sessions
 import Storage
+import TestSupport
 import Testing
 
 @Suite struct SessionMachineTests {
     /// The second machine commits at other times, loses what it has not committed, and is replaced by copies of the first.
-    @Test(arguments: 1...6)
+    @Test(arguments: 1...TestSize.count(3, full: 12))
     func `two machines follow the model and have equal digests, however one of them is restarted`(seed: UInt64) throws {
         let simulation = SessionSimulation(seed: seed)
         let (steady, restarted) = (try TestMachine(), try TestMachine())
@@ -13,12 +14,14 @@ import Testing
             simulation.step()
             try catchUp(steady, with: simulation.log)
             try steady.machine.commit()
+            try steady.checkConsistency()
             try compare(steady, with: simulation.model, step: step)
             if simulation.oneIn(60) { try restarted.reopen() }
             if simulation.oneIn(200) { try restarted.replace(byCopyOf: steady) }
             try catchUp(restarted, with: simulation.log)
             guard simulation.oneIn(5) else { continue }
             try restarted.machine.commit()
+            try restarted.checkConsistency()
             try #require(restarted.machine.digest == steady.machine.digest, "step \(step)")
             try #require(restarted.machine.filterDigest == steady.machine.filterDigest, "step \(step)")
             let expected = simulation.model.sessions.map { $0.queue.map(\.body) }
@@ -46,6 +49,7 @@ import Testing
         for (index, count) in [steps.count / 2, steps.count, steps.count].enumerated() {
             try target.apply(encodeBatch(run: 1, number: UInt64(index + 1), Array(steps.prefix(count).joined())))
             try target.machine.commit()
+            try target.checkConsistency()
             try target.reopen()
         }
         let expected = simulation.model.sessions.filter(\.status.isPersistent)
