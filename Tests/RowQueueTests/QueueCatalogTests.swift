@@ -71,7 +71,9 @@ import Testing
 
     /// The model is a dictionary of keys, by a named action's name and by an inline action's URL.
     @Test(arguments: 1...4)
-    mutating func `no queue changes its receiver through random edits, moves, removals and restarts`(seed: UInt64) throws {
+    mutating func `no queue changes its receiver through random edits, moves, removals and restarts`(seed: UInt64)
+        throws
+    {
         var random = SplitMix64(seed: seed)
         var model: [String: UInt64] = [:]
         var (names, urls): ([String: UInt64], [String]) = ([:], [])

@@ -42,7 +42,8 @@ final class TestNodes {
     /// Creates a persistent session of the user 1, with a QoS 2 subscription. It is offline unless `change` says otherwise.
     @discardableResult
     func connect(
-        _ client: String = "c", at run: UInt64 = 1, filter: String = "t", _ change: (inout SessionStatus) -> Void = { _ in }
+        _ client: String = "c", at run: UInt64 = 1, filter: String = "t",
+        _ change: (inout SessionStatus) -> Void = { _ in }
     ) throws -> SessionState {
         try send(attach(client), from: run)
         let session = try session(client)

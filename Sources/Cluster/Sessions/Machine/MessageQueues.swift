@@ -120,7 +120,3 @@ final class MessageQueues {
         }
     }
 }
-
-extension SubscriptionIndex.Match {
-    fileprivate var needsCopy: Bool { otherIdentifiers != nil || identifier > 0xFFFF }
-}

@@ -88,7 +88,9 @@ struct SessionTable {
 
     func makePersistent(_ session: SessionState) throws(StorageError) {
         session.status.isPersistent = true
-        if session.stored == nil { session.stored = try state.makeQueue(id: session.id, name: [MachineState.queuePrefix]) }
+        if session.stored == nil {
+            session.stored = try state.makeQueue(id: session.id, name: [MachineState.queuePrefix])
+        }
     }
 
     // MARK: Ending

@@ -64,6 +64,9 @@ final class SubscriptionIndex {
         var retainAsPublished: Bool
         var identifier: UInt32
         var otherIdentifiers: [UInt32]?
+
+        /// Its identifiers do not fit a ``QueueNote``, so the session needs its own copy of the message.
+        var needsCopy: Bool { otherIdentifiers != nil || identifier > 0xFFFF }
     }
 
     private let topics = TopicIndex<Member>()
