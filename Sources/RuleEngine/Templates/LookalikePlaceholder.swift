@@ -1,10 +1,8 @@
-import RuleEngine
-
 /// A placeholder of another template language, such as `{{clientid}}`, which a template leaves as it is.
-struct LookalikePlaceholder {
-    let path: String
+package struct LookalikePlaceholder {
+    package let path: String
     /// Its bytes in the template.
-    let span: Range<Int>
+    package let span: Range<Int>
 
     private struct Form {
         let open: [UInt8]
@@ -29,7 +27,7 @@ struct LookalikePlaceholder {
     /// All in a template, in order.
     ///
     /// - Parameter outputs: the names that the rule selects.
-    static func all(in text: [UInt8], outputs: Set<String>) -> [LookalikePlaceholder] {
+    package static func all(in text: [UInt8], outputs: Set<String>) -> [LookalikePlaceholder] {
         var found: [LookalikePlaceholder] = []
         var rest = text[...]
         while let start = rest.firstIndex(where: firstBytes.contains) {

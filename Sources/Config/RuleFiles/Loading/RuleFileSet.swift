@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 
 /// What an object of rule files is called and hashes to, before references to variables and secrets are looked up: the same on
@@ -37,7 +38,7 @@ package enum RuleIndex {
                 var text = "\(object.kind.rawValue)\n\(object.extensions)\n\(says)"
                 if says.contains("${var:") { text += "\n\(variables)" }
                 return RuleIndexEntry(
-                    id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: fnv(text),
+                    id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: text.fnv1a,
                     file: object.key.source.name, line: object.key.start.line,
                     types: object.type.isEmpty ? ActionSugar.inlineTypes(ofRule: rest) : [object.type])
             }
@@ -52,10 +53,6 @@ package enum RuleIndex {
     /// Whether the object has an effect even if no other object uses it.
     package static func actsAlone(id: String) -> Bool {
         id.hasPrefix("rule:") || [.payload, .validation].contains(ResourceKind(id: id))
-    }
-
-    private static func fnv(_ text: String) -> UInt64 {
-        text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     }
 }
 

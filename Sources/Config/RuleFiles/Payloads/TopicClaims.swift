@@ -1,5 +1,6 @@
 import Buffers
 package import ConfigSchema
+import Glibc
 import Topics
 
 /// The topic filters of payload declarations, of which no two may match the same topic.
@@ -52,7 +53,8 @@ package struct TopicClaims: Sendable {
         for filter in declaration.filters {
             let prefix = Self.prefix(of: filter.text)
             let other = claims.first {
-                ($0.prefix.starts(with: prefix) || prefix.starts(with: $0.prefix))
+                // One prefix begins with the other. This runs for each pair of filters, and the module is not optimised.
+                memcmp($0.prefix, prefix, min($0.prefix.count, prefix.count)) == 0
                     && FilterRelation.overlap($0.filter, filter.text)
             }
             guard let other else { continue }
