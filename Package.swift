@@ -87,14 +87,21 @@ let commandLine = [
         [
             "Access", "AccessBackends", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control",
             "EMQXImport", "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership",
-            "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "Setup", "Topics", "CHangUp",
-            log, .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            "Mesh", "NodeConfig", "OfflineRules", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleTools",
+            "Setup", "Topics", "CHangUp", log, .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
         ], unoptimised)
 ]
 
 let admin = [
+    module(
+        "Admin/RuleTools",
+        [
+            "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "OfflineRules", "RowQueue", "RuleEngine",
+            "RuleFiles", "Sinks", "TableFiles", "Topics",
+        ], unoptimised),
+    module("Admin/OfflineRules", ["Archive", "Buffers", "RuleEngine", "Topics", "CZlib"]),
     module(
         "Admin/RuleSets",
         [
@@ -105,8 +112,8 @@ let admin = [
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "Membership", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "Topics",
-            log,
+            "Membership", "OfflineRules", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools",
+            "Sinks", "Storage", "Topics", log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -121,8 +128,8 @@ let admin = [
         [
             "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
             "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue",
-            "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "Sinks", "Storage", "TLS", "Topics", "CLinux", deque,
-            log,
+            "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools", "Sinks", "Storage", "TLS", "Topics",
+            "CLinux", deque, log,
         ], unoptimised),
     module(
         "Admin/Setup",
@@ -145,7 +152,7 @@ let config = [
         "Config/RuleFiles",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
-            "Sinks", "TLS", "TableFiles", "Topics", "CProtobuf", "CZlib",
+            "Sinks", "TLS", "TableFiles", "Topics", "CProtobuf",
         ]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
@@ -338,7 +345,7 @@ let testsAndBenchmarks = [
         "RuleFilesTests",
         [
             "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "EMQXImport", "EMQXSyntax", "HTTPClient",
-            "JSONTree", "RuleEngine", "RuleFiles", "Sinks",
+            "JSONTree", "OfflineRules", "RuleEngine", "RuleFiles", "RuleTools", "Sinks",
         ]),
     tests("CompressionTests", ["Buffers", "Compression"]),
     tests("ProblemsTests", ["Problems"]),

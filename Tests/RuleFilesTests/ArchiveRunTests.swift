@@ -1,6 +1,7 @@
 import Buffers
 import Foundation
-import RuleFiles
+import OfflineRules
+import RuleTools
 import Testing
 
 @Suite final class ArchiveRunTests {
@@ -25,7 +26,7 @@ import Testing
     private func run(_ sql: String, _ path: String, limit: Int = 1 << 20) throws -> Result {
         let rule = try #require(TriedRule.compile(sql).rule)
         let reader = try LineReader(path, limit: limit, bufferSize: 64)
-        var run = ArchiveRun(rule, nowNanoseconds: 0)
+        var run = ArchiveRun(rule.offlineRule, nowNanoseconds: 0)
         var result = Result()
         var output: [UInt8] = []
         do {

@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleFiles
+import RuleTools
 
 /// Loads texts as rule files, named `r1.yaml`, `r2.yaml`, ….
 func load(

@@ -1,5 +1,5 @@
 import Foundation
-import RuleFiles
+import RuleTools
 import Testing
 
 /// The page on the language shows what the statements really give.

@@ -1,6 +1,6 @@
 import ConfigSchema
 import Foundation
-import RuleFiles
+import RuleTools
 import Testing
 
 /// The examples of the reference pages are rule files that load without a problem and whose tests pass.

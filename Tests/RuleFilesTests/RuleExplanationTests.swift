@@ -1,7 +1,7 @@
 import ConfigSchema
 import Foundation
 import RuleEngine
-import RuleFiles
+import RuleTools
 import Testing
 
 @Suite struct `Explanation of a rule` {

@@ -1,7 +1,7 @@
 import ConfigSchema
 import Foundation
 import JSONTree
-import RuleFiles
+import RuleTools
 import Testing
 
 struct RuleTestReportTests {

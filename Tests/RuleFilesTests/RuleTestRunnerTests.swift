@@ -1,6 +1,6 @@
 import ConfigSchema
 import RuleEngine
-import RuleFiles
+import RuleTools
 import Testing
 
 struct RuleTestRunnerTests {

@@ -1,5 +1,5 @@
 import ConfigSchema
-import RuleFiles
+import RuleTools
 import Testing
 
 struct RuleTestUpdateTests {

@@ -1,4 +1,4 @@
-import RuleFiles
+import RuleTools
 import Testing
 
 struct TryTests {

@@ -45,7 +45,7 @@ package struct ArchiveRun {
         }
     }
 
-    private let tried: TriedRule
+    private let rule: OfflineRule
     private let offline: OfflineRun
     private let checks: OfflineChecks
     private let now: Int64
@@ -59,10 +59,10 @@ package struct ArchiveRun {
     private static let flushSize = 64 * 1024
 
     /// - Parameter nowNanoseconds: the clock for lines without a timestamp; others are evaluated as of theirs.
-    package init(_ tried: TriedRule, nowNanoseconds: Int64) {
-        self.tried = tried
-        offline = tried.start(in: tried.makeContext(nowNanoseconds))
-        checks = OfflineChecks(tried.rule, tried.validations, beside: offline.context)
+    package init(_ rule: OfflineRule, nowNanoseconds: Int64) {
+        self.rule = rule
+        offline = rule.start(in: rule.makeContext(nowNanoseconds))
+        checks = OfflineChecks(rule.compiled, rule.validations, beside: offline.context)
         now = nowNanoseconds
         summary.checks = checks.all.map { CheckTally($0.id, onInvalid: $0.onInvalid) }
     }
@@ -120,7 +120,7 @@ package struct ArchiveRun {
             guard !text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }) else { return }
             arena.reset()
             try event.read(text, in: arena)
-            let misfit = event.encodePayload(by: tried.rule.options.resources.payloads, in: arena)
+            let misfit = event.encodePayload(by: rule.compiled.options.resources.payloads, in: arena)
             evaluate(misfit: misfit.map { OfflineChecks.Verdict($0, $1) })
         } catch {
             summary.badLines += 1
@@ -146,12 +146,13 @@ package struct ArchiveRun {
             }
             if isGap { summary.gaps += 1 }
         }
-        guard passesChecks(misfit), tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
+        guard passesChecks(misfit), rule.compiled.listens(to: event.kind, topic: event.topic, source: event.source)
+        else {
             return
         }
         summary.matched += 1
         if let fault = misfit?.fault { return receive(.failure(.encodePayload(fault))) }
-        guard event.loss(for: tried.rule, in: arena) == nil else { return summary.skipped += 1 }
+        guard event.loss(for: rule.compiled, in: arena) == nil else { return summary.skipped += 1 }
         let before = (summary: summary, bytes: output.count)
         let isSelected = offline.feed(event) { output, _ in receive(output) }
         if summary.failed == before.summary.failed {
@@ -184,9 +185,9 @@ package struct ArchiveRun {
 
     /// - Returns: an alarm's `since` in nanoseconds; nil unless this is its first `firing` row.
     private func firingSince(_ result: OfflineRun.Output) -> Int64? {
-        guard tried.hasAlarm, case .row(let row) = result,
+        guard rule.hasAlarm, case .row(let row) = result,
             row.member(Value.string("alert").bytes).bytes.elementsEqual("firing".utf8),
-            !tried.hasReminders || row.member(Value.string("reminder").bytes).integer == 0
+            !rule.hasReminders || row.member(Value.string("reminder").bytes).integer == 0
         else { return nil }
         return Int64(row.member(Value.string("since").bytes).integer) * 1_000_000
     }

@@ -1,9 +1,9 @@
 import Buffers
-import RuleEngine
+package import RuleEngine
 import Topics
 
 /// The checks that the broker makes of a published message before any rule sees it. Confined to one thread.
-final class OfflineChecks {
+package final class OfflineChecks {
     /// What one declaration or validation says about a message.
     struct Verdict {
         /// `payload:orders` or `validation:orders`.
@@ -13,13 +13,13 @@ final class OfflineChecks {
         let fault: PayloadFault?
 
         init(_ declaration: PayloadDeclaration, _ fault: PayloadFault?) {
-            id = ResourceKind.payload.id(declaration.name)
+            id = "payload:\(declaration.name)"
             onInvalid = declaration.onInvalid
             self.fault = fault
         }
 
         init(_ validation: PayloadValidation, _ fault: PayloadFault?) {
-            id = ResourceKind.validation.id(validation.name)
+            id = "validation:\(validation.name)"
             onInvalid = validation.onInvalid
             self.fault = fault
         }
@@ -28,7 +28,7 @@ final class OfflineChecks {
     }
 
     /// What a test expects as its `error` for a refused input.
-    static let errorName = "invalid_payload"
+    package static let errorName = "invalid_payload"
 
     private let payloads: PayloadCatalog
     private let validations: [PayloadValidation]
@@ -38,7 +38,7 @@ final class OfflineChecks {
         node: clock.node, random: RandomSource(seed: 3), environment: clock.environment)
 
     /// - Parameter context: the rule's, for its clock and its node.
-    init(_ rule: CompiledRule, _ validations: [PayloadValidation], beside context: EvaluationContext) {
+    package init(_ rule: CompiledRule, _ validations: [PayloadValidation], beside context: EvaluationContext) {
         payloads = rule.options.resources.payloads
         self.validations = validations
         clock = context
@@ -66,7 +66,7 @@ final class OfflineChecks {
     }
 
     /// Why no rule sees the message; nil if they do.
-    func refusal(of event: any EventColumns, _ kind: EventName) -> String? {
+    package func refusal(of event: any EventColumns, _ kind: EventName) -> String? {
         guard let verdict = verdicts(on: event, kind).first(where: \.refuses), let fault = verdict.fault else {
             return nil
         }

@@ -1,6 +1,6 @@
-import Archive
+package import Archive
 import Buffers
-import RuleEngine
+package import RuleEngine
 
 /// Evaluates a statement, and optionally the one that it would replace, for rows of the managed archive. Confined to one thread.
 package final class StatementComparison {
@@ -15,25 +15,17 @@ package final class StatementComparison {
         package let previousRows: [String]?
     }
 
-    /// What either FROM takes: topic filters of publishes, and the names of other events.
-    package private(set) var filters: [String] = []
-    package private(set) var events: [String] = []
+    /// What either FROM takes.
+    package let sources: ArchiveFilter.Sources
     /// Whether the events have to come oldest first, and ``finish()`` has to follow.
     package let isStateful: Bool
     private let statements: [(rule: CompiledRule, run: OfflineRun)]
     private let (event, arena) = (ArchivedEvent(), Arena())
 
-    package init(_ statement: TriedRule, previous: TriedRule?) {
-        statements = [statement, previous].compactMap { $0 }.map { ($0.rule, $0.start(in: $0.makeContext(0))) }
+    package init(_ statement: OfflineRule, previous: OfflineRule?) {
+        statements = [statement, previous].compactMap { $0 }.map { ($0.compiled, $0.start(in: $0.makeContext(0))) }
         isStateful = statements.contains(where: \.run.isStateful)
-        for topic in Set(statements.flatMap(\.rule.topics)) {
-            switch topic {
-            case .invalid: break
-            case .filter(let filter): filters.append(filter)
-            case .event(let event): events.append(event.rawValue)
-            case .source(let id): events.append(RuleTopic.sourcePrefix + id)
-            }
-        }
+        sources = ArchiveFilter.Sources(Set(statements.flatMap(\.rule.topics)))
     }
 
     /// - Returns: nil if the line is not an event.
@@ -79,7 +71,7 @@ package final class StatementComparison {
 
 extension Value {
     /// A row as JSON. A binary payload is written in Base64.
-    func json(in arena: Arena) throws(EvaluationError) -> String {
+    package func json(in arena: Arena) throws(EvaluationError) -> String {
         let output = OutputBuffer()
         do throws(EvaluationError) { try arena.appendJSON(self, to: output) } catch {
             let templates = TemplateContext(arena: arena)

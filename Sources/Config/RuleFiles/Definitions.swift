@@ -1,4 +1,5 @@
 import Archive
+import Buffers
 package import ConfigSchema
 package import Dispatcher
 package import RowQueue
@@ -10,7 +11,7 @@ package struct DefinitionOrigin: Sendable, Hashable, CustomStringConvertible {
     package let file: String
     package let line: Int
 
-    init(_ node: YAMLNode) {
+    package init(_ node: YAMLNode) {
         file = node.source.name
         line = node.start.line
     }
@@ -25,7 +26,7 @@ package struct DefinitionContent: Sendable, Hashable {
     init(_ parts: String...) { text = parts.joined(separator: "\u{0}") }
 
     /// Equal contents have equal ones. [FNV-1a]
-    package var number: UInt64 { text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 } }
+    package var number: UInt64 { text.fnv1a }
 
     /// ``number`` as 16 hexadecimal digits.
     package var hash: String {
@@ -81,13 +82,13 @@ package struct ActionDefinition: Sendable {
     package var values: ConfigValues { configuration.values }
     /// Whether its templates may hold what EMQX does not know.
     package var extensions: Bool { configuration.extensions }
-    var syntax: TemplateSyntax { configuration.syntax }
+    package var syntax: TemplateSyntax { configuration.syntax }
 
     /// Read by `ReplyFields`; nil unless it publishes its receiver's responses.
     var reply: ConfigValues? { ReplyFields.values(of: configuration, type: sinkType) }
 
     /// With masks for the secrets in its templates; nil if it is invalid then.
-    var masked: ActionDefinition? {
+    package var masked: ActionDefinition? {
         guard let hidden = TemplateMask.masked(configuration, of: sinkType) else { return nil }
         var action = self
         action.configuration = hidden
@@ -223,7 +224,7 @@ package struct RuleSetDefinition: Sendable {
     }
 
     mutating func add(_ rule: RuleDefinition) { Self.add(rule, rule.id, &rules, &ruleIndex) }
-    mutating func add(_ action: ActionDefinition) { Self.add(action, action.id, &actions, &actionIndex) }
+    package mutating func add(_ action: ActionDefinition) { Self.add(action, action.id, &actions, &actionIndex) }
     mutating func add(_ connector: ConnectorDefinition) {
         Self.add(connector, connector.id, &connectors, &connectorIndex)
     }
@@ -248,7 +249,7 @@ package struct RuleSetDefinition: Sendable {
 /// What loading comes to. Nothing of it may go live when a problem is an error.
 package struct LoadedRules: Sendable {
     /// The objects that are right.
-    package internal(set) var definition = RuleSetDefinition()
+    package var definition = RuleSetDefinition()
     /// By file and place.
     package internal(set) var problems: [ConfigProblem] = []
     /// The errors of objects that are not in the definition, by the action's id, or else as in ``RuleIndexEntry/id``.

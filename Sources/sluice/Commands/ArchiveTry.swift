@@ -6,11 +6,12 @@ import FoundationEssentials
 import Glibc
 import History
 import JSONTree
-import RuleFiles
+import OfflineRules
+import RuleEngine
 
 /// `sluice rules try … --from`: rows on standard output, everything else on standard error.
 struct ArchiveTry {
-    let rule: TriedRule
+    let rule: OfflineRule
     /// Files and folders.
     let paths: [String]
     /// The summary as JSON.
@@ -75,9 +76,8 @@ struct ArchiveTry {
 
     /// Of the managed archives among the paths.
     private func reportCoverage(of summary: ArchiveRun.Summary) throws {
-        let statement = StatementComparison(rule, previous: nil)
         var filter = ArchiveFilter()
-        filter.sources = .init(filters: statement.filters, events: statement.events)
+        filter.sources = .init(rule.compiled.topics)
         var report = CoverageReport(zone: .system, isJSON: json)
         for path in paths {
             let store = ArchiveStore(folder: URL(fileURLWithPath: path).standardizedFileURL.path)

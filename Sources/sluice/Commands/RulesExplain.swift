@@ -3,6 +3,7 @@ import Buffers
 import ConfigSchema
 import RuleEngine
 import RuleFiles
+import RuleTools
 
 extension Rules {
     struct Explain: ParsableCommand {

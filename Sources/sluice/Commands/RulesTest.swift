@@ -1,6 +1,7 @@
 import ArgumentParser
 import ConfigSchema
 import RuleFiles
+import RuleTools
 
 extension RuleTestReport.Format: ExpressibleByArgument {}
 

@@ -4,6 +4,7 @@ import ConfigSchema
 import FoundationEssentials
 import JSONTree
 import RuleFiles
+import RuleTools
 
 extension Rules {
     struct Try: ParsableCommand {
@@ -84,7 +85,9 @@ extension Rules {
                 if isReported { print(TryReport(findings: findings).json(pretty: pretty)) }
                 throw ExitCode(1)
             }
-            if !from.isEmpty { return try ArchiveTry(rule: rule, paths: from, json: json, now: nanoseconds).run() }
+            if !from.isEmpty {
+                return try ArchiveTry(rule: rule.offlineRule, paths: from, json: json, now: nanoseconds).run()
+            }
             let request = try request()
             let outcome: TriedRule.Outcome
             var time: Int?

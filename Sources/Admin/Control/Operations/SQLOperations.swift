@@ -1,7 +1,7 @@
 import Buffers
 package import JSONTree
 import RuleEngine
-package import RuleFiles
+package import RuleTools
 
 /// Checks and evaluates a statement without installing it.
 package enum SQLOperations {

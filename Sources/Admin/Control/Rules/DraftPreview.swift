@@ -3,6 +3,7 @@ import ConfigSchema
 import FoundationEssentials
 import JSONTree
 import RuleFiles
+import RuleTools
 import Sinks
 
 /// Checks a draft of a rule or webhook, and evaluates as much of it as is valid.

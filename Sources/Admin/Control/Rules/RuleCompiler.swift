@@ -1,6 +1,7 @@
 import ConfigSchema
 import Membership
 import RuleFiles
+import RuleTools
 import Synchronization
 
 /// Turns rule files into definitions, with this node's environment.

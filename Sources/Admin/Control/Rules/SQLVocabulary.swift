@@ -1,7 +1,7 @@
 import Buffers
 package import JSONTree
 import RuleEngine
-import RuleFiles
+import RuleTools
 import Sinks
 
 /// The events and functions of rule SQL, for editors.

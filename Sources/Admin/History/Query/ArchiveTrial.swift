@@ -1,6 +1,7 @@
 package import Archive
 package import Control
-import RuleFiles
+import OfflineRules
+import RuleTools
 
 /// Evaluates a statement for the newest archived events of all nodes. Nothing is stored or sent.
 package enum ArchiveTrial {
@@ -51,8 +52,8 @@ package enum ArchiveTrial {
             throw ControlError(.invalid, "limit must be a number from 1 to \(maxEvents)")
         }
         let comparison = StatementComparison(
-            try SQLOperations.compileValid(request.sql, plane.rules),
-            previous: try request.id.map { try statement(of: $0, plane, caller) })
+            try SQLOperations.compileValid(request.sql, plane.rules).offlineRule,
+            previous: try request.id.map { try statement(of: $0, plane, caller).offlineRule })
         guard try !plane.archive.sinks.isEmpty || hasFiles(plane, caller) else {
             throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
         }
@@ -107,7 +108,7 @@ package enum ArchiveTrial {
     ) throws -> (isComplete: Bool, missingNodes: [String]) {
         let deadline = ContinuousClock.now + timeLimit
         var request = ArchiveOperations.Search(filter: ArchiveFilter(), limit: limit, order: .newest)
-        request.filter.sources = .init(filters: comparison.filters, events: comparison.events)
+        request.filter.sources = comparison.sources
         var repeats = RepeatedEvents()
         var taken = 0
         var isIntact = true

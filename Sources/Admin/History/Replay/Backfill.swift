@@ -49,19 +49,11 @@ final class Backfill {
             }
             progress.add(notes: ["the results count only the messages that the filter selects"])
         }
-        var (topics, events) = ([String](), [String]())
-        for topic in rule.compiled.topics {
-            switch topic {
-            case .filter(let filter): topics.append(filter)
-            case .event(let event): events.append(event.rawValue)
-            case .source(let id): events.append(RuleTopic.sourcePrefix + id)
-            case .invalid: break
-            }
-        }
-        filter.sources = .init(filters: topics, events: events)
-        filter.events = events + (topics.isEmpty ? [] : ["message.publish"])
+        let sources = ArchiveFilter.Sources(rule.compiled.topics)
+        filter.sources = sources
+        filter.events = sources.events + (sources.filters.isEmpty ? [] : ["message.publish"])
         // The index can skip frames for it.
-        if topics.count == 1, events.isEmpty { filter.topic = filter.topic ?? topics[0] }
+        if sources.filters.count == 1, sources.events.isEmpty { filter.topic = filter.topic ?? sources.filters[0] }
         let until = max(1, filter.until ?? 1)
         var since = (progress.after?.time ?? filter.since).map { min(max(0, $0), until) }
         // The cursor may lie within its millisecond.

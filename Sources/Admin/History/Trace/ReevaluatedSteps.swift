@@ -4,6 +4,7 @@ import Control
 import Dispatcher
 import RowQueue
 import RuleFiles
+import RuleTools
 import Sinks
 
 /// What can still be told of a message whose rules' results were not recorded, as in the files of earlier versions.

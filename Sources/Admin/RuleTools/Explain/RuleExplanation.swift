@@ -2,6 +2,7 @@ import Buffers
 import ConfigSchema
 import RowQueue
 package import RuleEngine
+package import RuleFiles
 import Sinks
 
 /// A rule's compiled form: what `sluice rules explain` shows.

@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import RuleEngine
+package import RuleFiles
 
 /// One event to evaluate a rule for.
 package struct RuleSample: Sendable {

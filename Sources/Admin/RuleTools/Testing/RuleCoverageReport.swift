@@ -1,5 +1,6 @@
 package import ConfigSchema
 import RuleEngine
+import RuleFiles
 
 /// Which branches of a rule its tests took.
 package struct RuleCoverageReport: Sendable {

@@ -1,6 +1,8 @@
 import Buffers
 import ConfigSchema
+import OfflineRules
 import RuleEngine
+import RuleFiles
 
 /// Holds what a test saw against what it expects.
 struct RuleTestCheck {
@@ -169,16 +171,8 @@ struct RuleTestCheck {
             zip(values, items).map { value, item in
                 if case .string = item.scalar { return value }
                 guard case .string(let bytes) = value, !item.isNull else { return value }
-                return decoded(bytes) ?? value
+                return StoredValue(json: bytes) ?? value
             })
-    }
-
-    static func decoded(_ bytes: [UInt8]) -> StoredValue? {
-        // The value's escaped strings lie in the arena until they are copied.
-        let arena = Arena()
-        return withExtendedLifetime(arena) {
-            bytes.withUnsafeBytes { bytes in (try? JSON.decode(bytes, in: arena)).map { StoredValue($0) } }
-        }
     }
 
     // MARK: Effects as values

@@ -1,6 +1,7 @@
 import Buffers
 package import ConfigSchema
 import RuleEngine
+package import RuleFiles
 
 /// What became of one inline test.
 package struct RuleTestResult: Sendable {

@@ -1,6 +1,8 @@
 import Buffers
 import ConfigSchema
+import OfflineRules
 import RuleEngine
+import RuleFiles
 import Topics
 
 /// One test under way.

@@ -3,6 +3,7 @@ import ConfigSchema
 import Dispatcher
 import RowQueue
 import RuleEngine
+import RuleFiles
 import Sinks
 
 /// Renders what a rule's actions would do with a row.

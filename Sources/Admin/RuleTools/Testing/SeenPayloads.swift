@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import RuleFiles
 import TableFiles
 import Topics
 
@@ -29,7 +30,7 @@ struct SeenPayloads {
         let isBytes = ByteText.encoding(of: node) != nil
         guard let format = try format(namedBy: wanted[Self.formatKey]) ?? format(of: bytes, in: effect) else {
             guard node.kind != .scalar || entry.name == "json" else { return .string(bytes) }
-            if let json = RuleTestCheck.decoded(bytes) { return json }
+            if let json = StoredValue(json: bytes) { return json }
             if isBytes { return .string(bytes) }
             let isText = String(validating: bytes, as: UTF8.self) != nil
             throw Unreadable(
@@ -53,7 +54,7 @@ struct SeenPayloads {
     func structure(of bytes: [UInt8], in effect: StoredValue) -> StoredValue? {
         let value =
             if let format = format(of: bytes, in: effect) { try? format.value(of: bytes) } else {
-                RuleTestCheck.decoded(bytes)
+                StoredValue(json: bytes)
             }
         switch value {
         case .object?, .array?: return value

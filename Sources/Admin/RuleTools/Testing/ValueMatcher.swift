@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import RuleFiles
 import TableFiles
 
 /// Compares what came with what a test wants. Wanted values may be matchers: `{$gt: 40}`, `{$regex: …}`, `{$any: true}`,

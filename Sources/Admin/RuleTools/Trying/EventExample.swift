@@ -1,6 +1,7 @@
 import Buffers
 package import JSONTree
 package import RuleEngine
+import RuleFiles
 
 /// Events as JSON, in the form that a trial's context and an inline test's input have.
 package enum EventExample {

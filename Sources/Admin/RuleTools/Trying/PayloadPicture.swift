@@ -1,3 +1,5 @@
+import RuleFiles
+
 /// Shows a place in a payload, which may be any bytes.
 enum PayloadPicture {
     /// Two lines: the bytes around the place, others than printable ASCII as dots, and a caret below it.

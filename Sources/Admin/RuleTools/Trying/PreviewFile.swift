@@ -1,5 +1,6 @@
 import ConfigSchema
 import JSONTree
+package import RuleFiles
 
 /// Writes a draft as a rule file.
 package enum PreviewFile {

@@ -2,6 +2,7 @@ import Buffers
 package import ConfigSchema
 import JSONTree
 import RuleEngine
+package import RuleFiles
 import Sinks
 
 /// What a draft of a rule or webhook would do with one event or a sequence of them. Nothing is sent, and randomness has the seed of inline tests.
@@ -83,20 +84,18 @@ package struct RulePreview {
             (request.nowNanoseconds, try request.resolved(for: statement.rule))
         }
         let context = EvaluationContext(node: "sluice@127.0.0.1", random: RandomSource(seed: 1))
-        let offline = statement.start(in: context, hasFilters: requests.count > 1)
+        let offline = statement.offlineRule.start(in: context, hasFilters: requests.count > 1)
         var seen = RuleTrialResult()
         for (time, input) in inputs {
             offline.advance(to: time) { take($0, $1, draft, context, &seen) }
-            guard input.topic.withUnsafeBytes({ statement.rule.listens(to: input.event, topic: $0) }) else { continue }
+            guard input.isTaken(by: statement.rule) else { continue }
             if let refusal = statement.refusal(of: input, at: time) {
                 reason = TriedRule.Reason.refused.rawValue
                 message = refusal
                 hasRefusal = true
                 continue
             }
-            offline.feed(DictionaryEvent(input.columns.map { ($0.key, $0.value) })) {
-                take($0, $1, draft, context, &seen)
-            }
+            offline.feed(input.dictionary) { take($0, $1, draft, context, &seen) }
         }
         // The messages may have set the durations.
         until = offline.horizon > 0 ? inputs[inputs.count - 1].time + offline.horizon : nil
@@ -146,7 +145,7 @@ package struct RulePreview {
         func name(_ id: String) -> String {
             guard let parts = id.wholeMatch(of: #/(?:\w+:)?(.+)~(\d+)/#) else { return id }
             return draft.isWebhook
-                ? String(parts.1.dropLast(RootSugar.suffix(.webhook).count)) : "\(parts.1) #\(parts.2)"
+                ? String(parts.1.dropLast(ShortForm.webhook.suffix.count)) : "\(parts.1) #\(parts.2)"
         }
         requests = seen.requests.prefix(Self.maxItems).map {
             Request(

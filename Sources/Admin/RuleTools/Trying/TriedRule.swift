@@ -1,26 +1,14 @@
 import Archive
 import Buffers
+package import OfflineRules
 package import RuleEngine
+package import RuleFiles
 
 /// A statement from the command line, to be tried without a broker.
 package struct TriedRule {
-    let rule: CompiledRule
-    /// What `getenv` sees; the names carry no prefix.
-    private let environment: [String: String]
-    /// Set for a rule of a file.
-    private var definition: RuleDefinition?
-    /// Beside the declarations, which the rule has.
-    private(set) var validations: [PayloadValidation] = []
+    package private(set) var offlineRule: OfflineRule
 
-    /// Whether its rows depend on the order of the events.
-    package var isStateful: Bool {
-        !rule.selectsRows || definition?.state != nil || definition?.gate != nil
-    }
-
-    /// Whether it has `silent` or `sustained`.
-    package var hasAlarm: Bool { definition?.state?.settings.alarm != nil }
-
-    var hasReminders: Bool { definition?.state?.settings.alarm?.reminderInterval != nil }
+    var rule: CompiledRule { offlineRule.compiled }
 
     /// Whether the statement is a FOREACH, which can give several rows.
     package var isForeach: Bool { rule.plan.steps.contains { $0.kind == .element } }
@@ -60,12 +48,13 @@ package struct TriedRule {
                 utf16Span: offset(diagnostic.span.lowerBound)..<offset(diagnostic.span.upperBound),
                 picture: diagnostic.rendered(in: sql))
         }
-        return (compiled.map { TriedRule(rule: $0, environment: environment, validations: validations) }, findings)
+        let rule = compiled.map { OfflineRule($0, validations: validations, environment: environment) }
+        return (rule.map { TriedRule(offlineRule: $0) }, findings)
     }
 
     package func checked(by validations: [PayloadValidation]) -> TriedRule {
         var checked = self
-        checked.validations = validations
+        checked.offlineRule.validations = validations
         return checked
     }
 
@@ -89,13 +78,14 @@ package struct TriedRule {
     /// Evaluates the statement for one event. The clock then runs on, until its window closes or its alarm fires.
     package func run(_ request: TryRequest) throws(TryRequest.Mistake) -> Outcome {
         let input = try request.resolved(for: rule)
-        guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }) else {
+        guard input.isTaken(by: rule) else {
             return .noRow(.from, notListening(input))
         }
         if let refusal = refusal(of: input, at: request.nowNanoseconds) { return .noRow(.refused, refusal) }
         // Compiled anew so that it counts its branches: they tell why there is no row.
         let coverage = RuleCoverage()
-        let offline = start(rule.watched(by: coverage), in: makeContext(request.nowNanoseconds), hasFilters: false)
+        let offline = offlineRule.start(
+            rule.watched(by: coverage), in: offlineRule.makeContext(request.nowNanoseconds), hasFilters: false)
         let text = OutputBuffer()
         var rows: [String] = []
         var failure: Outcome?
@@ -109,7 +99,7 @@ package struct TriedRule {
             } catch { failure = failure ?? failed(error, input, coverage.failure) }
         }
         offline.advance(to: request.nowNanoseconds, receive)
-        let isSelected = offline.feed(event(input), receive)
+        let isSelected = offline.feed(input.dictionary, receive)
         offline.advance(to: request.nowNanoseconds + offline.horizon, receive)
         if let failure { return failure }
         guard rows.isEmpty else { return .rows(rows) }
@@ -120,19 +110,14 @@ package struct TriedRule {
 
     /// Why the broker would show the event to no rule.
     func refusal(of input: TryRequest.Resolved, at nanoseconds: Int64) -> String? {
-        OfflineChecks(rule, validations, beside: makeContext(nanoseconds)).refusal(of: event(input), input.event)
-    }
-
-    /// - Parameter hasFilters: false leaves out those of a rule without state.
-    func start(_ compiled: CompiledRule? = nil, in context: EvaluationContext, hasFilters: Bool = true) -> OfflineRun {
-        OfflineRun(
-            compiled ?? rule, state: definition?.state, filters: hasFilters ? definition?.gate : nil, in: context)
+        OfflineChecks(rule, offlineRule.validations, beside: offlineRule.makeContext(nanoseconds)).refusal(
+            of: input.dictionary, input.event)
     }
 
     /// Evaluates the statement for a line of an archive. The rows themselves are left out.
     /// - Returns: nil if the line is not an event.
     package func run(archived line: [UInt8]) -> Outcome? {
-        let (event, context, rows) = (ArchivedEvent(), makeContext(0), RowList())
+        let (event, context, rows) = (ArchivedEvent(), offlineRule.makeContext(0), RowList())
         return line.withUnsafeBytes { line in
             guard (try? event.read(line, in: context.arena)) != nil else { return nil }
             guard rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
@@ -150,11 +135,11 @@ package struct TriedRule {
     /// The median time of one evaluation, its rows' JSON included; measured for 20 ms at most, with state of its own.
     package func nanoseconds(_ request: TryRequest) throws(TryRequest.Mistake) -> Int? {
         let input = try request.resolved(for: rule)
-        guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }),
+        guard input.isTaken(by: rule),
             refusal(of: input, at: request.nowNanoseconds) == nil
         else { return nil }
-        let (context, rows, output) = (makeContext(request.nowNanoseconds), RowList(), OutputBuffer())
-        let event = event(input)
+        let (context, rows, output) = (offlineRule.makeContext(request.nowNanoseconds), RowList(), OutputBuffer())
+        let event = input.dictionary
         let start = ContinuousClock.now
         var times: [Duration] = []
         repeat {
@@ -172,16 +157,6 @@ package struct TriedRule {
         } while times.count < 1000 && ContinuousClock.now - start < .milliseconds(20)
         let (seconds, attoseconds) = times.sorted()[times.count / 2].components
         return withExtendedLifetime(context) { Int(seconds * 1_000_000_000 + attoseconds / 1_000_000_000) }
-    }
-
-    func makeContext(_ now: Int64) -> EvaluationContext {
-        let context = EvaluationContext(node: "sluice@127.0.0.1", environment: environment)
-        context.nowNanoseconds = now
-        return context
-    }
-
-    private func event(_ input: TryRequest.Resolved) -> DictionaryEvent {
-        DictionaryEvent(input.columns.map { (name: $0.key, value: $0.value) })
     }
 
     // MARK: Reasons
@@ -234,6 +209,7 @@ package struct TriedRule {
 
 extension TriedRule {
     package init(_ definition: RuleDefinition, environment: [String: String] = [:]) {
-        self.init(rule: definition.compiled, environment: environment, definition: definition)
+        offlineRule = OfflineRule(
+            definition.compiled, state: definition.state, filters: definition.gate, environment: environment)
     }
 }

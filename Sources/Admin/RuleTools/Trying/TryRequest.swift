@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import RuleFiles
 
 /// An event that a person describes on the command line; what is not given has the value that tests of rules have.
 package struct TryRequest: Sendable {
@@ -39,6 +40,10 @@ package struct TryRequest: Sendable {
         var topic: [UInt8] {
             if case .string(let topic)? = columns["topic"] { topic } else { [] }
         }
+
+        var dictionary: DictionaryEvent { DictionaryEvent(columns.map { (name: $0.key, value: $0.value) }) }
+
+        func isTaken(by rule: CompiledRule) -> Bool { topic.withUnsafeBytes { rule.listens(to: event, topic: $0) } }
     }
 
     func resolved(for rule: CompiledRule) throws(Mistake) -> Resolved {
@@ -121,7 +126,7 @@ package struct TryRequest: Sendable {
         let column = String(setting[..<equals])
         let value = Array(setting[setting.index(after: equals)...].utf8)
         if RuleTestInput.isAliasNames(column, of: event) {
-            guard let names = json(value), case .array = names else {
+            guard let names = StoredValue(json: value), case .array = names else {
                 throw Mistake(description: "--set: \(column) must be an array")
             }
             return (column, names)
@@ -134,7 +139,7 @@ package struct TryRequest: Sendable {
         }
         if column == "payload" { return (column, .string(value)) }
         let kind = EventDeclaration.of(event).columns.first { $0.name == column }?.kind ?? .text
-        let decoded = json(value)
+        let decoded = StoredValue(json: value)
         switch (kind, decoded) {
         case (.text, .string(let text)?): return (column, .string(text))
         case (.word, .string(let text)?): return (column, .atom(text))
@@ -148,14 +153,6 @@ package struct TryRequest: Sendable {
                 description:
                     "--set: \(column) must be \(kind == .boolean ? "true or false" : "an \(kind.rawValue)"), not "
                     + "\"\(String(decoding: value, as: UTF8.self))\"")
-        }
-    }
-
-    private static func json(_ bytes: [UInt8]) -> StoredValue? {
-        // The value's escaped strings lie in the arena until they are copied.
-        let arena = Arena()
-        return withExtendedLifetime(arena) {
-            bytes.withUnsafeBytes { bytes in (try? JSON.decode(bytes, in: arena)).map { StoredValue($0) } }
         }
     }
 

@@ -1,9 +1,9 @@
-import ConfigSchema
+package import ConfigSchema
 import RuleEngine
 import Sinks
 
 /// Finds `${…}` that a rule's statement does not produce, and text that looks like a placeholder and is none.
-enum TemplateCheck {
+package enum TemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
         guard let outputs = rule.outputs else { return [] }
         let own = TemplateSyntax(extensions: rule.extensions)
@@ -25,7 +25,7 @@ enum TemplateCheck {
     }
 
     /// Those of one action that was not loaded with the rule.
-    static func problems(of action: ActionDefinition, usedBy rule: RuleDefinition) -> [ConfigProblem] {
+    package static func problems(of action: ActionDefinition, usedBy rule: RuleDefinition) -> [ConfigProblem] {
         guard let outputs = rule.outputs else { return [] }
         var check = Check(outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), syntax: action.syntax)
         check.readAction(action)

@@ -1,51 +1,51 @@
-import ConfigSchema
-import Dispatcher
-import RuleEngine
+package import ConfigSchema
+package import Dispatcher
+package import RuleEngine
 
 /// One inline test, read.
-struct RuleTestCase {
-    struct Input {
+package struct RuleTestCase {
+    package struct Input {
         /// Nanoseconds since the test's `now`.
-        var at: Int64
-        var event: EventName
-        var columns: [(name: String, value: StoredValue)]
+        package var at: Int64
+        package var event: EventName
+        package var columns: [(name: String, value: StoredValue)]
         /// Set for an entry that is not an event.
-        var command: Command?
+        package var command: Command?
     }
 
-    enum Command {
+    package enum Command {
         case restart
         /// The node is the key.
         case forget(YAMLNode)
     }
 
-    var name: String
+    package var name: String
     /// Nanoseconds since 1970.
-    var now: Int64
-    var inputs: [Input]
+    package var now: Int64
+    package var inputs: [Input]
     /// Nanoseconds since `now` to which the clock moves after the last input.
-    var until: Int64?
+    package var until: Int64?
     /// What the receiver of each webhook with `reply` answers; nil if the test has no replies.
-    var response: ReceivedResponse?
-    var expect: RuleExpectation
+    package var response: ReceivedResponse?
+    package var expect: RuleExpectation
 }
 
 /// What a test wants; nil means it does not say.
-struct RuleExpectation {
-    var node: YAMLNode
-    var matched: YAMLNode?
-    var output: YAMLNode?
-    var outputContains: YAMLNode?
-    var error: YAMLNode?
-    var requests: YAMLNode?
-    var records: YAMLNode?
-    var published: YAMLNode?
-    var lines: YAMLNode?
-    var passes: YAMLNode?
+package struct RuleExpectation {
+    package var node: YAMLNode
+    package var matched: YAMLNode?
+    package var output: YAMLNode?
+    package var outputContains: YAMLNode?
+    package var error: YAMLNode?
+    package var requests: YAMLNode?
+    package var records: YAMLNode?
+    package var published: YAMLNode?
+    package var lines: YAMLNode?
+    package var passes: YAMLNode?
 }
 
 /// `tests` entries of a rule. [rule file §7]
-enum RuleTestFields {
+package enum RuleTestFields {
     static let name = Field("name", .nonEmptyString, doc: "Default: the test's number.")
     static let now = Field(
         "now", .timestamp, default: 1_767_225_600_000_000_000, doc: "Freezes the clock; default 2026-01-01T00:00:00Z.")
@@ -87,7 +87,7 @@ enum RuleTestFields {
     /// - Parameters:
     ///   - defaults: `test_defaults`: `env` for all tests, the rest under every input.
     ///   - typed: only together with the defaults, which may give an input its topic.
-    static func read(
+    package static func read(
         _ node: YAMLNode, number: Int, of rule: CompiledRule?, defaults: YAMLNode?, typed: TypedTopics = .none,
         _ context: inout ReadContext
     ) -> RuleTestCase? {
@@ -121,7 +121,7 @@ enum RuleTestFields {
     }
 
     /// What `${env:…}` finds in a test.
-    static func environment(of test: YAMLNode?, defaults: YAMLNode?) -> [String: String] {
+    package static func environment(of test: YAMLNode?, defaults: YAMLNode?) -> [String: String] {
         let entries = [defaults, test].flatMap { $0?[env.name]?.entries ?? [] }
         return Dictionary(entries.compactMap { entry in entry.value.text.map { (entry.name, $0) } }) { $1 }
     }

@@ -1,9 +1,9 @@
-import ConfigSchema
-import RuleEngine
+package import ConfigSchema
+package import RuleEngine
 import TableFiles
 
 /// Makes an event of a test's input: what is not given has a fixed value, so that a test's result never changes.
-enum RuleTestInput {
+package enum RuleTestInput {
     /// Short forms that are no columns.
     private static let extras = ["event", "at", "restart", "forget", "retain", "dup", "user_properties"]
     static let defaultTopic = "t"
@@ -11,7 +11,7 @@ enum RuleTestInput {
     /// - Parameters:
     ///   - defaults: columns that the event has are taken from them.
     ///   - rule: if it reads a source and no topic, an input without `event` is that source's message.
-    static func read(
+    package static func read(
         _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, of rule: CompiledRule?, typed: TypedTopics,
         _ context: inout ReadContext
     ) -> RuleTestCase.Input? {
@@ -67,7 +67,7 @@ enum RuleTestInput {
     }
 
     /// Whether it is `sparkplug_metrics`, which an input may have in place of a birth before it.
-    static func isAliasNames(_ column: String, of event: EventName) -> Bool {
+    package static func isAliasNames(_ column: String, of event: EventName) -> Bool {
         column == Column.sparkplugMetrics.name && (event == .messagePublish || event == .bridgeMessage)
     }
 
@@ -85,7 +85,7 @@ enum RuleTestInput {
     }
 
     /// By any of its spellings: `client_connected`, `client.connected`, `$events/client_connected`.
-    static func event(named text: String) -> (event: EventName?, hint: String?) {
+    package static func event(named text: String) -> (event: EventName?, hint: String?) {
         if let event = EventName(rawValue: text) ?? EventName.named(topic: text)
             ?? EventName.named(topic: "$events/\(text)") ?? EventName.named(topic: "$events/sys/\(text)")
         {
@@ -111,7 +111,8 @@ enum RuleTestInput {
 
     // MARK: Columns
 
-    static func fixedColumns(of event: EventName, _ now: Int64, source: String? = nil) -> [String: StoredValue] {
+    package static func fixedColumns(of event: EventName, _ now: Int64, source: String? = nil) -> [String: StoredValue]
+    {
         let milliseconds = StoredValue.integer(Int(now / 1_000_000))
         let noProperties = StoredValue(members: ["User-Property": .object([])])
         let fixed: [String: StoredValue] = [

@@ -1,16 +1,16 @@
-import RuleEngine
+package import RuleEngine
 
 /// The binary formats of the topics that a rule is tested or tried on.
-struct TypedTopics {
-    static let none = TypedTopics()
+package struct TypedTopics {
+    package static let none = TypedTopics()
 
     private var catalog = PayloadCatalog.empty
     /// For a message without a topic: a declared one that FROM matches. Nil if there is none, or if FROM matches the default.
-    private(set) var sampleTopic: String?
+    package private(set) var sampleTopic: String?
 
     private init() {}
 
-    init(_ rule: CompiledRule) {
+    package init(_ rule: CompiledRule) {
         catalog = rule.options.resources.payloads
         var filters: [String] = []
         for case .filter(let filter) in rule.topics { filters.append(filter) }
@@ -22,12 +22,12 @@ struct TypedTopics {
     }
 
     /// Nil unless the event has a payload, and its topic a binary format.
-    func format(of columns: [String: StoredValue]) -> WrittenPayload? {
+    package func format(of columns: [String: StoredValue]) -> WrittenPayload? {
         guard columns["payload"] != nil, case .string(let topic)? = columns["topic"] else { return nil }
         return format(ofTopic: topic)
     }
 
-    func format(ofTopic topic: [UInt8]) -> WrittenPayload? {
+    package func format(ofTopic topic: [UInt8]) -> WrittenPayload? {
         topic.withUnsafeBytes { catalog.declaration(for: $0) }.flatMap { WrittenPayload($0) }
     }
 

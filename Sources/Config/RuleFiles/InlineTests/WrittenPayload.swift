@@ -1,18 +1,18 @@
 import Buffers
-import ConfigSchema
-import RuleEngine
+package import ConfigSchema
+package import RuleEngine
 import TableFiles
 
 /// Converts between the payloads of a binary format and the YAML or JSON that people write for them.
-struct WrittenPayload {
+package struct WrittenPayload {
     /// Why a payload cannot be encoded.
-    struct Misfit: Error {
-        let message: String
+    package struct Misfit: Error {
+        package let message: String
         /// As in ``PayloadFault``.
         var path = ""
 
         /// - Parameter payload: as it is written.
-        func problem(in payload: YAMLNode) -> ConfigProblem {
+        package func problem(in payload: YAMLNode) -> ConfigProblem {
             Self.node(at: path[...], in: payload).problem(.badValue, message)
         }
 
@@ -31,25 +31,25 @@ struct WrittenPayload {
     }
 
     /// For messages: the protobuf message type, or the format.
-    let name: String
+    package let name: String
     private let codec: any PayloadCodec
 
     /// Nil for JSON.
-    init?(_ declaration: PayloadDeclaration) {
+    package init?(_ declaration: PayloadDeclaration) {
         guard let codec = declaration.codec else { return nil }
         self.codec = codec
         name = declaration.formatName
     }
 
     /// `{hex: …}` and `{base64: …}` give the payload's bytes. Inside a value, `{$hex: …}` and `{$base64: …}` give a string's.
-    func bytes(of node: YAMLNode) throws(Misfit) -> [UInt8] {
+    package func bytes(of node: YAMLNode) throws(Misfit) -> [UInt8] {
         if let text = node.text { return try bytes(ofText: Array(text.utf8)) }
         return try bytes(of: Self.value(node))
     }
 
     /// JSON, and a YAML mapping, are encoded. Other text is the payload itself if it is empty, binary or valid in the format.
-    func bytes(ofText text: [UInt8]) throws(Misfit) -> [UInt8] {
-        if let value = RuleTestCheck.decoded(text) { return try bytes(of: value) }
+    package func bytes(ofText text: [UInt8]) throws(Misfit) -> [UInt8] {
+        if let value = StoredValue(json: text) { return try bytes(of: value) }
         let hasControls = text.contains { $0 < 0x20 && ![0x09, 0x0A, 0x0D].contains($0) }
         guard !text.isEmpty, !hasControls, String(validating: text, as: UTF8.self) != nil else { return text }
         let parsed = YAMLParser.parse(SourceFile(name: "payload", bytes: text))
@@ -61,7 +61,7 @@ struct WrittenPayload {
             message: "the topic's payloads are \(name); write JSON or a YAML mapping, or the bytes as {hex: \"…\"}")
     }
 
-    func bytes(of value: StoredValue) throws(Misfit) -> [UInt8] {
+    package func bytes(of value: StoredValue) throws(Misfit) -> [UInt8] {
         if let bytes = try Self.bytes(writtenAs: value) { return bytes }
         let arena = Arena()
         let output = OutputBuffer()
@@ -76,7 +76,7 @@ struct WrittenPayload {
         return Array(output.bytes)
     }
 
-    func value(of payload: [UInt8]) throws(PayloadFault) -> StoredValue {
+    package func value(of payload: [UInt8]) throws(PayloadFault) -> StoredValue {
         let arena = Arena()
         defer { withExtendedLifetime(arena) {} }
         arena.admit(inputBytes: payload.count)

@@ -1,16 +1,16 @@
-import ConfigSchema
+package import ConfigSchema
 import Sinks
 
 /// An object as the files write it, before it is read.
-struct RawObject {
-    typealias Kind = RuleObjectDocument.Kind
+package struct RawObject {
+    package typealias Kind = RuleObjectDocument.Kind
 
-    var kind: Kind
+    package var kind: Kind
     /// Empty for rules, webhooks and archives.
     var type: String
-    var name: String
-    var key: YAMLNode
-    var node: YAMLNode
+    package var name: String
+    package var key: YAMLNode
+    package var node: YAMLNode
     /// Whether its file says `version: 1`, in this document or in front of it.
     var extensions: Bool
     /// The rule an inline action stands in.
@@ -41,8 +41,8 @@ struct RawObject {
 }
 
 /// The roots of all documents of all files in one name space.
-struct RuleDocuments {
-    private(set) var objects: [RawObject] = []
+package struct RuleDocuments {
+    package private(set) var objects: [RawObject] = []
     /// Those whose name is taken or none: they are looked at for what else is wrong with them.
     private(set) var refused: [RawObject] = []
     private(set) var variables: [YAMLEntry] = []
@@ -51,7 +51,7 @@ struct RuleDocuments {
     private var resources: [ResourceKind: [YAMLEntry]] = [:]
     /// By the id of a table or schema, the parts of its files; see ``AttachedData``.
     private(set) var attachedData: [String: [YAMLNode]] = [:]
-    private(set) var testDefaults: YAMLNode?
+    package private(set) var testDefaults: YAMLNode?
     private(set) var problems: [ConfigProblem] = []
     private var taken: [String: YAMLNode] = [:]
 
@@ -60,7 +60,7 @@ struct RuleDocuments {
         "test_defaults", "tables", "sources", "schema_registry", "payloads", "schema_validation",
     ]
 
-    init(_ sources: [SourceFile]) {
+    package init(_ sources: [SourceFile]) {
         for source in sources {
             let known = problems.count
             add(source)

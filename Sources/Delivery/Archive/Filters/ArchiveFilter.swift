@@ -1,5 +1,5 @@
 import Buffers
-import RuleEngine
+package import RuleEngine
 import Topics
 
 /// Which rows are wanted. All conditions must hold.
@@ -7,10 +7,21 @@ package struct ArchiveFilter: Sendable, Codable {
     /// What a rule's FROM takes.
     package struct Sources: Sendable, Codable {
         /// Publishes to these topic filters.
-        var filters: [String]
-        var events: [String]
+        package private(set) var filters: [String] = []
+        package private(set) var events: [String] = []
 
         package init(filters: [String], events: [String]) { (self.filters, self.events) = (filters, events) }
+
+        package init(_ topics: some Sequence<RuleTopic>) {
+            for topic in topics {
+                switch topic {
+                case .filter(let filter): filters.append(filter)
+                case .event(let event): events.append(event.rawValue)
+                case .source(let id): events.append(RuleTopic.sourcePrefix + id)
+                case .invalid: break
+                }
+            }
+        }
     }
 
     package var archive: String?

@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import RuleFiles
 
 /// Brings what one test expects in line with what it saw: values change, what the test looks at does not.
 struct ExpectedValues {
