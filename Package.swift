@@ -87,8 +87,9 @@ let commandLine = [
         [
             "Access", "AccessBackends", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control",
             "EMQXImport", "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership",
-            "Mesh", "NodeConfig", "OfflineRules", "Replication", "RowQueue", "RuleEngine", "RuleFiles", "RuleTools",
-            "Setup", "Topics", "CHangUp", log, .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            "Mesh", "NodeConfig", "OfflineRules", "Problems", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
+            "RuleTools", "Setup", "Topics", "CHangUp", log,
+            .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
         ], unoptimised)
@@ -112,8 +113,8 @@ let admin = [
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "Membership", "OfflineRules", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools",
-            "Sinks", "Storage", "Topics", log,
+            "Membership", "OfflineRules", "Problems", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState",
+            "RuleTools", "Sinks", "Storage", "Topics", log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -164,8 +165,8 @@ let broker = [
         "Broker",
         [
             "Access", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners", "MQTTCodec", "Membership",
-            "Mesh", "NodeConfig", "Replication", "RowQueue", "RuleEngine", "RuleState", "Sessions", "Storage", "TLS",
-            "Topics", deque, heap, log,
+            "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue", "RuleEngine", "RuleState", "Sessions",
+            "Storage", "TLS", "Topics", deque, heap, log,
         ])
 ]
 
@@ -203,8 +204,8 @@ let sinks = [
         "Sinks",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Cryptography", "Dispatcher", "HTTPClient",
-            "MQTTClient", "MQTTCodec", "MySQL", "PostgreSQL", "Redis", "RowQueue", "RuleEngine", "SQLSyntax", "TLS",
-            "Topics", "CKafka", "CLinux", "CZstd", deque, log,
+            "MQTTClient", "MQTTCodec", "MySQL", "PostgreSQL", "Problems", "Redis", "RowQueue", "RuleEngine",
+            "SQLSyntax", "TLS", "Topics", "CKafka", "CLinux", "CZstd", deque, log,
         ])
 ]
 
@@ -214,8 +215,11 @@ let delivery = [
         ["Buffers", "Cryptography", "HTTPClient", "RowQueue", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
     module(
         "Delivery/Dispatcher",
-        ["Buffers", "ConfigSchema", "MQTTCodec", "RowQueue", "RuleEngine", "Storage", "CLinux", deque, heap, log]),
-    module("Delivery/RowQueue", ["Buffers", "Storage"]),
+        [
+            "Buffers", "ConfigSchema", "MQTTCodec", "Problems", "RowQueue", "RuleEngine", "Storage", "CLinux", deque,
+            heap, log,
+        ]),
+    module("Delivery/RowQueue", ["Buffers", "Problems", "Storage"]),
 ]
 
 let clients = [
@@ -313,7 +317,7 @@ let testsAndBenchmarks = [
         [
             "Access", "AccessBackends", "Broker", "Buffers", "ClusterSimulation", "ConfigSchema", "Control",
             "Dispatcher", "History", "JSONTree", "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig",
-            "Replication", "RowQueue", "RuleSets", "Storage", "CFibers", log,
+            "Problems", "Replication", "RowQueue", "RuleSets", "Storage", "CFibers", log,
         ], exclude: ["known-failures.txt", "planted-faults.toml"]),
     // A simulated network for the real mesh.
     helper("Tests/ClusterSimulation", ["Buffers", "Mesh", nioCore]),
@@ -325,7 +329,7 @@ let testsAndBenchmarks = [
         "BrokerTests",
         [
             "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Consensus", "Control", "History", "JSONTree",
-            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "RowQueue", "RuleEngine", "Storage", "TLS",
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "RuleEngine", "Storage", "TLS",
             log,
         ]),
     tests("BuffersTests", ["Buffers"]),

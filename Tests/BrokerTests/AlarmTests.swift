@@ -1,6 +1,7 @@
 import Broker
+import Control
 import Logging
-import RowQueue
+import Problems
 import Synchronization
 import Testing
 
@@ -21,13 +22,17 @@ import Testing
         return AlarmTable(options, logger: Logger(label: "test")) { [clock] in clock.time }
     }
 
+    private func problem(_ action: String, _ cause: String = "") -> Problem {
+        Problem(Alarms.actions.down.kind, ofAction: action, cause: cause)
+    }
+
     @Test func `an alarm is active until it ends, and then in the history`() {
         let table = table()
-        #expect(table.activate("a", details: ["n": .integer(1)], message: "wrong"))
-        #expect(table.activated.map(\.name) == ["a"])
+        #expect(table.activate(problem("a", "wrong")))
+        #expect(table.activated.map(\.id.subject) == ["a"])
         #expect(table.history == [])
         clock.advance(seconds: 2)
-        #expect(table.deactivate("a"))
+        #expect(table.deactivate(problem("a").id))
         #expect(table.activated == [])
         #expect(table.history.map(\.message) == ["wrong"])
         #expect(table.history.first?.duration(now: clock.time) == 2000)
@@ -35,30 +40,30 @@ import Testing
 
     @Test func `what is active is not activated again, but brought up to date`() {
         let table = table()
-        table.activate("a", details: [:], message: "first")
+        table.activate(problem("a", "first"))
         clock.advance(seconds: 1)
-        #expect(!table.activate("a", details: ["n": .integer(2)], message: "second"))
+        #expect(!table.activate(problem("a", "second")))
         #expect(table.activated.map(\.message) == ["second"])
         #expect(table.activated.map(\.activatedAt) == [1_000_000])
     }
 
     @Test func `what is not active cannot end`() {
-        #expect(!table().deactivate("a"))
+        #expect(!table().deactivate(problem("a").id))
     }
 
     @Test func `the history keeps the latest up to its limit`() {
         let table = table { $0.historyLimit = 3 }
         for number in 0..<10 {
-            table.activate("\(number)", details: [:], message: "")
-            table.deactivate("\(number)")
+            table.activate(problem("\(number)"))
+            table.deactivate(problem("\(number)").id)
         }
-        #expect(table.history.map(\.name) == ["7", "8", "9"])
+        #expect(table.history.map(\.id.subject) == ["7", "8", "9"])
     }
 
     @Test func `the history forgets after its period`() {
         let table = table { $0.historyPeriod = 60_000_000 }
-        table.activate("a", details: [:], message: "")
-        table.deactivate("a")
+        table.activate(problem("a"))
+        table.deactivate(problem("a").id)
         clock.advance(seconds: 59)
         #expect(table.history.count == 1)
         clock.advance(seconds: 1)
@@ -67,18 +72,42 @@ import Testing
 
     @Test func `without a history nothing is kept`() {
         let table = table { $0.historyLimit = 0 }
-        table.activate("a", details: [:], message: "")
-        #expect(table.deactivate("a"))
+        table.activate(problem("a"))
+        #expect(table.deactivate(problem("a").id))
         #expect(table.history == [])
     }
 
     @Test func `only so many are active at once`() {
         let table = table()
-        for number in 0..<AlarmTable.activeLimit { #expect(table.activate("\(number)", details: [:], message: "")) }
-        #expect(!table.activate("more", details: [:], message: ""))
+        for number in 0..<AlarmTable.activeLimit { #expect(table.activate(problem("\(number)"))) }
+        #expect(!table.activate(problem("more")))
         #expect(table.activated.count == AlarmTable.activeLimit)
-        table.deactivate("0")
-        #expect(table.activate("more", details: [:], message: ""))
+        table.deactivate(problem("0").id)
+        #expect(table.activate(problem("more")))
+    }
+
+    @Test func `replacing the alarms of a kind continues those that stay, and leaves other kinds alone`() {
+        let table = table()
+        table.activate(Alarms.storage.failed("broken"))
+        table.replace(Alarms.actions.down.kind, with: [problem("a"), problem("b")])
+        table.replace(Alarms.actions.down.kind, with: [problem("b"), problem("c")])
+        #expect(table.activated.map(\.name) == ["action:b", "action:c", "storage_failed"])
+        #expect(table.history.map(\.name) == ["action:a"])
+    }
+
+    // MARK: Records
+
+    @Test func `the record from a node of version 0.4 is completed from the catalogue`() throws {
+        let json = """
+            {"node": "n1", "name": "rows_lost:http:a", "message": "rows are lost", "activated": true,
+             "activate_at": "2026-01-01T00:00:00Z", "duration": 5, "details": {}}
+            """
+        let record = try ControlJSON.decode(AlarmRecord.self, from: Array(json.utf8))
+        #expect(record.kind == "rows_lost")
+        #expect(record.subject == "http:a")
+        #expect(record.severity == "warning")
+        #expect(record.cause == "rows are lost")
+        #expect(record.remedy == Alarms.actions.rowsLost.kind.remedy)
     }
 
     // MARK: Sinks
@@ -86,9 +115,11 @@ import Testing
     @Test func `the alarms of the queues are raised, updated and ended`() {
         let table = table()
         let alarms = SinkAlarms(table)
-        let losing = QueueAlarm(kind: "rows_lost", sink: "http:a", message: "rows are lost")
-        alarms.update(to: [QueueAlarm(kind: "action", sink: "http:a", message: "resource down: refused")])
-        alarms.update(to: [QueueAlarm(kind: "action", sink: "http:a", message: "resource down: timeout"), losing])
+        let losing = Problem(Alarms.actions.rowsLost.kind, ofAction: "http:a", cause: "rows are lost")
+        alarms.update(to: [Problem(Alarms.actions.down.kind, ofAction: "http:a", cause: "resource down: refused")])
+        alarms.update(to: [
+            Problem(Alarms.actions.down.kind, ofAction: "http:a", cause: "resource down: timeout"), losing,
+        ])
         #expect(Set(table.activated.map(\.message)) == ["resource down: timeout", "rows are lost"])
         #expect(table.history.isEmpty)
         alarms.update(to: [losing])

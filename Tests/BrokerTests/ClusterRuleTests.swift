@@ -6,6 +6,7 @@ import Glibc
 import Logging
 import Membership
 import Mesh
+import Problems
 import Testing
 
 /// Rules of several nodes that share one log.
@@ -81,13 +82,13 @@ import Testing
             try waitFor("\(name) runs \(running)", until: condition)
         }
 
-        func alarm(_ name: String) -> Alarm? { node.alarms.activated.first { $0.name == name } }
+        func alarm(_ id: AlarmID) -> Alarm? { node.alarms.activated.first { $0.id == id } }
 
         /// Waits for a drift alarm whose message contains `text`, or with nil for the alarm's end.
         func awaitDrift(_ text: String?) throws {
             try waitFor("\(name) reports the drift \(text ?? "nil")") {
-                guard let text else { return alarm(RuleDeployment.driftAlarm) == nil }
-                return alarm(RuleDeployment.driftAlarm)?.message.contains(text) ?? false
+                guard let text else { return alarm(Alarms.rules.drift.id) == nil }
+                return alarm(Alarms.rules.drift.id)?.message.contains(text) ?? false
             }
         }
     }
@@ -131,7 +132,7 @@ import Testing
         #expect(report.heldBack?.contains("the files of n1@h") == true)
         #expect(two.rules.summary.isPartial)
         try two.wait { two.running == ["r1@1", "r2@2"] }
-        let alarm = try #require(two.alarm(RuleDeployment.driftAlarm))
+        let alarm = try #require(two.alarm(Alarms.rules.drift.id))
         #expect(alarm.message.contains("n2@h") && alarm.message.contains("a.yaml:2") && alarm.message.contains("n1@h"))
         guard case .text(let hash)? = alarm.details["hash"] else {
             Issue.record("no hash")
@@ -150,7 +151,7 @@ import Testing
     private func nodesWithOneFile() throws -> (Rig, Rig, Rig) {
         let nodes = (try Rig("n1@h", log), try Rig("n2@h", log), try Rig("n3@h", log))
         for node in [nodes.0, nodes.1, nodes.2] { node.load(["a.yaml": rule("r1")]) }
-        for node in [nodes.0, nodes.1, nodes.2] { #expect(node.alarm(RuleDeployment.driftAlarm) == nil) }
+        for node in [nodes.0, nodes.1, nodes.2] { #expect(node.alarm(Alarms.rules.drift.id) == nil) }
         return nodes
     }
 
@@ -197,7 +198,7 @@ import Testing
         one.load(["a.yaml": rule("r1")])
         two.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
         other.load(["b.yaml": rule("r2")])
-        #expect(other.alarm(RuleDeployment.driftAlarm) == nil)
+        #expect(other.alarm(Alarms.rules.drift.id) == nil)
     }
 
     @Test func `Outdated copies do not bring back a rule that its owner has changed and removed`() throws {
@@ -250,7 +251,7 @@ import Testing
         try Rig("n2@h", log).load(["a.yaml": rule("r1"), "b.yaml": rule("r2")])
         #expect(try Rig("n2@h", log, readsFiles: false).load().isActive)
         one.load(["a.yaml": nil])
-        #expect(one.running == ["r2@2"] && one.alarm(RuleDeployment.driftAlarm) == nil)
+        #expect(one.running == ["r2@2"] && one.alarm(Alarms.rules.drift.id) == nil)
     }
 
     @Test func `A secret that one node lacks is its alarm, and the other rules run`() throws {
@@ -260,10 +261,10 @@ import Testing
             "rules:\n  hook: {sql: SELECT * FROM \"t\", actions: [{webhook: {url: \"${env:HOOK}\"}}]}\n"
             + "  plain: {sql: SELECT * FROM \"t\", actions: [{function: console}]}\n"
         #expect(one.load(["a.yaml": text]).isActive)
-        try two.wait { two.running.contains("plain@1") && two.alarm(RuleDeployment.incompleteAlarm) != nil }
-        let message = two.alarm(RuleDeployment.incompleteAlarm)?.message ?? ""
+        try two.wait { two.running.contains("plain@1") && two.alarm(Alarms.rules.incomplete.id) != nil }
+        let message = two.alarm(Alarms.rules.incomplete.id)?.message ?? ""
         #expect(message.contains("HOOK") && message.contains("n2@h"))
-        #expect(one.alarm(RuleDeployment.incompleteAlarm) == nil)
+        #expect(one.alarm(Alarms.rules.incomplete.id) == nil)
         #expect(!one.store.state.blobs.values.contains { String(decoding: $0, as: UTF8.self).contains("127.0.0.1") })
     }
 
@@ -284,7 +285,7 @@ import Testing
         #expect(report.changes.added == ["r2"] && report.changes.changed.isEmpty && report.changes.removed.isEmpty)
         #expect(problems("key").count == 1 && problems("key").allSatisfy { $0.contains(two.path("key")) })
         #expect(problems("other").isEmpty)
-        #expect(two.alarm(RuleDeployment.incompleteAlarm)?.message.contains(two.path("key")) == true)
+        #expect(two.alarm(Alarms.rules.incomplete.id)?.message.contains(two.path("key")) == true)
         #expect(one.load(["c.yaml": rule("r3")]).isActive, "also on the node whose files ask for it")
         try two.wait { two.running.contains("r3@3") }
         // A secret whose file is there is taken anew meanwhile.
@@ -292,7 +293,7 @@ import Testing
         #expect(two.load().changes.changed == ["other"])
         two.write("key", "second")
         #expect(two.load().changes.changed == ["key"])
-        #expect(two.alarm(RuleDeployment.incompleteAlarm) == nil && problems("key").isEmpty)
+        #expect(two.alarm(Alarms.rules.incomplete.id) == nil && problems("key").isEmpty)
     }
 
     @Test func `Without a quorum what runs goes on, and the change comes through later`() throws {
@@ -302,11 +303,11 @@ import Testing
         let report = one.load(["b.yaml": rule("r2")])
         #expect("\(try #require(report.refusal))".contains("no quorum"))
         #expect(one.running == ["r1@1"])
-        #expect(one.alarm(RuleDeployment.refusedAlarm)?.message.contains("no quorum") == true)
-        #expect(one.alarm(RuleDeployment.driftAlarm) == nil)
+        #expect(one.alarm(Alarms.rules.notLoaded.id)?.message.contains("no quorum") == true)
+        #expect(one.alarm(Alarms.rules.drift.id) == nil)
         log.state.withLock { $0.hasQuorum = true }
         try one.wait { one.running == ["r1@1", "r2@2"] }
-        try one.wait { one.alarm(RuleDeployment.refusedAlarm) == nil }
+        try one.wait { one.alarm(Alarms.rules.notLoaded.id) == nil }
     }
 
     @Test func `A node starts with what was committed, although its own files are wrong`() throws {
@@ -331,9 +332,9 @@ import Testing
         let one = try Rig("n1@h", log)
         #expect(one.load().isActive)
         #expect(!one.load(["a.yaml": "rules: {r1: {sql: SELEC}}"]).isActive)
-        #expect(one.alarm(RuleDeployment.refusedAlarm) != nil)
+        #expect(one.alarm(Alarms.rules.notLoaded.id) != nil)
         #expect(one.load(["a.yaml": rule("r1")]).isActive)
-        #expect(one.alarm(RuleDeployment.refusedAlarm) == nil)
+        #expect(one.alarm(Alarms.rules.notLoaded.id) == nil)
     }
 
     @Test func `A command's rules are checked as a whole, committed, shown and rolled back`() throws {
@@ -402,13 +403,13 @@ import Testing
         options.takesOver = true
         let other = RuleFileContent(path: "b.yaml", bytes: Array(rule("r1", "SELECT qos FROM \"t/#\"").utf8))
         _ = try one.rules.editor.apply([other], options)
-        try one.wait { one.alarm(RuleDeployment.driftAlarm) != nil }
-        #expect(one.alarm(RuleDeployment.driftAlarm)?.message.contains("sluice rules apply") == true)
+        try one.wait { one.alarm(Alarms.rules.drift.id) != nil }
+        #expect(one.alarm(Alarms.rules.drift.id)?.message.contains("sluice rules apply") == true)
         options.prunes = true
         let applied = try one.rules.editor.apply([], options)
         #expect(applied.difference.changed == ["rule:r1"] && applied.returned.map(\.owner) == ["n1@h"])
         #expect(one.running == ["r1@3"])
-        try one.wait { one.alarm(RuleDeployment.driftAlarm) == nil }
+        try one.wait { one.alarm(Alarms.rules.drift.id) == nil }
     }
 
     @Test func `A rollback stays over a restart with the same files, as a drift`() throws {
@@ -418,7 +419,7 @@ import Testing
         _ = try one.rules.editor.rollBack(to: 1, by: "test")
         #expect(one.load().isActive)
         #expect(one.store.state.rules.number == 3)
-        try one.wait { one.alarm(RuleDeployment.driftAlarm) != nil }
+        try one.wait { one.alarm(Alarms.rules.drift.id) != nil }
         // A reload by hand hands them in again.
         #expect(one.rules.load(again: true).generation == 4)
     }

@@ -60,7 +60,7 @@ import Testing
         // A short break: the sink goes at its own pace.
         #expect(!rig.update(at: 15, heldSince: 12))
         #expect(rig.update(at: 17, heldSince: 12))
-        #expect(rig.monitor.problems.map(\.kind) == ["publishers_held"])
+        #expect(rig.monitor.problems.map(\.kind.name) == ["publishers_held"])
         #expect(rig.due == nil)
         #expect(!rig.update(at: 20))
         #expect(rig.due == 25)

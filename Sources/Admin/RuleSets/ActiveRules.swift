@@ -106,9 +106,7 @@ package final class ActiveRules: Sendable {
         environment.nodeName = broker.name
         environment.runtime = broker.runtime
         environment.largestRowBytes = rowSizes.largestRowBytes
-        environment.setAlarm = { [alarms = broker.alarms] name, message in
-            if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }
-        }
+        environment.setAlarm = { [alarms = broker.alarms] in alarms.set($0, to: $1) }
         environment.mqttSessions = sources.sessions
         self.environment = environment
     }

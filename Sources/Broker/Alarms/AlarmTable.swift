@@ -1,5 +1,6 @@
 import Buffers
 package import Logging
+package import Problems
 import Synchronization
 
 /// The alarms of a node: those that are active, by name, and those that are over, both bounded. In memory: a restart
@@ -11,7 +12,7 @@ package final class AlarmTable: Sendable {
     package static let activeLimit = 1000
 
     private struct State {
-        var active: [String: Alarm] = [:]
+        var active: [AlarmID: Alarm] = [:]
         /// In the order in which they ended.
         var history: [Alarm] = []
         var announce: (@Sendable (Alarm) -> Void)?
@@ -37,35 +38,37 @@ package final class AlarmTable: Sendable {
     /// Activates an alarm. One that is active already goes on: it takes over the message and details, and nobody is told.
     /// - Returns: false when it was active, or when too many are.
     @discardableResult
-    package func activate(_ name: String, details: [String: Alarm.Detail], message: String) -> Bool {
+    package func activate(_ problem: Problem) -> Bool {
         let now = clock()
-        let message = ShortForm.naming(message)
+        var problem = problem
+        problem.cause = ShortForm.naming(problem.cause)
+        problem.next = problem.next.map { ShortForm.naming($0) }
         let isNew = state.withLock { state -> Bool in
-            if state.active[name] != nil {
-                state.active[name]?.details = details
-                state.active[name]?.message = message
+            if state.active[problem.id] != nil {
+                state.active[problem.id]?.problem = problem
                 return false
             }
             guard state.active.count < Self.activeLimit else { return false }
-            let alarm = Alarm(name: name, details: details, message: message, activatedAt: now)
-            state.active[name] = alarm
+            let alarm = Alarm(problem: problem, activatedAt: now)
+            state.active[problem.id] = alarm
             Self.announce(alarm, &state)
             return true
         }
         if isNew, options.logs {
             logger.warning(
-                "An alarm was activated.", metadata: ["alarm.name": "\(name)", "alarm.message": "\(message)"])
+                "An alarm was activated.",
+                metadata: ["alarm.name": "\(problem.id.name)", "alarm.message": "\(problem.message)"])
         }
         return isNew
     }
 
     /// Ends an alarm, which goes to the history.
-    /// - Returns: false when there is none of that name.
+    /// - Returns: false when there is none with that id.
     @discardableResult
-    package func deactivate(_ name: String) -> Bool {
+    package func deactivate(_ id: AlarmID) -> Bool {
         let now = clock()
         let wasActive = state.withLock { state -> Bool in
-            guard var alarm = state.active.removeValue(forKey: name) else { return false }
+            guard var alarm = state.active.removeValue(forKey: id) else { return false }
             alarm.deactivatedAt = max(now, alarm.activatedAt)
             prune(&state, now, limit: max(0, options.historyLimit - 1))
             if options.historyLimit > 0 { state.history.append(alarm) }
@@ -76,10 +79,23 @@ package final class AlarmTable: Sendable {
         if wasActive, options.logs, logger.logLevel <= .warning {
             logger.handler.log(
                 event: LogEvent(
-                    level: .notice, message: "An alarm was deactivated.", metadata: ["alarm.name": "\(name)"],
+                    level: .notice, message: "An alarm was deactivated.", metadata: ["alarm.name": "\(id.name)"],
                     source: nil, file: #fileID, function: #function, line: #line))
         }
         return wasActive
+    }
+
+    /// Activates the alarm, or ends it if there is no problem.
+    package func set(_ id: AlarmID, to problem: Problem?) {
+        assert(problem == nil || problem?.id == id, "The problem is that of the alarm.")
+        if let problem { activate(problem) } else { deactivate(id) }
+    }
+
+    /// Activates `problems`, and ends the other alarms of these kinds. One call at a time for each kind.
+    package func replace(_ kinds: AlarmKind..., with problems: [Problem]) {
+        let ids = Set(problems.map(\.id))
+        for alarm in activated where kinds.contains(alarm.id.kind) && !ids.contains(alarm.id) { deactivate(alarm.id) }
+        for problem in problems { activate(problem) }
     }
 
     /// In the order in which they were activated.

@@ -1,4 +1,5 @@
 import Access
+import Problems
 import Synchronization
 package import TLS
 
@@ -29,15 +30,12 @@ package final class CertificateAlarms: Sendable {
     /// Each replaces all its users at once.
     package enum Owner: Sendable { case listeners, dashboard, cluster, access, rules }
 
-    private struct Checked {
-        /// By path. A file that cannot be read keeps its last dates; its user reports the failure when it connects.
-        var files: [String: (version: FileVersion, validities: [Validity])] = [:]
-        var active: Set<String> = []
-    }
+    /// By path. A file that cannot be read keeps its last dates; its user reports the failure when it connects.
+    private typealias Files = [String: (version: FileVersion, validities: [Validity])]
 
     private let alarms: AlarmTable
     private let users = Mutex<[Owner: [CertificateUser]]>([:])
-    private let checked = Mutex(Checked())
+    private let checked = Mutex<Files>([:])
 
     package init(_ alarms: AlarmTable) { self.alarms = alarms }
 
@@ -49,51 +47,44 @@ package final class CertificateAlarms: Sendable {
     package func update(now: Int64) {
         let users = users.withLock { $0.values.flatMap { $0 } }
         checked.withLock { checked in
-            var next = Checked()
+            var next = Files()
+            var worst: [Problem] = []
             for user in users {
-                let problems = CertificateProblem.all(in: Self.validities(of: user, checked, &next), now: now)
-                for problem in problems {
-                    let name = "\(Self.alarmKind(problem))/\(user.id)"
-                    if next.active.insert(name).inserted { raise(name, problem, user) }
+                for found in CertificateProblem.all(in: Self.validities(of: user, checked, &next), now: now) {
+                    let problem = Self.problem(found, of: user)
+                    if !worst.contains(where: { $0.id == problem.id }) { worst.append(problem) }
                 }
             }
-            for name in checked.active.subtracting(next.active).sorted() { alarms.deactivate(name) }
+            let types = Alarms.clients
+            alarms.replace(
+                types.certificateExpiring.kind, types.certificateInvalid.kind, types.revocationListInvalid.kind,
+                with: worst)
             checked = next
         }
     }
 
-    private static func validities(of user: CertificateUser, _ last: Checked, _ next: inout Checked) -> [Validity] {
+    private static func validities(of user: CertificateUser, _ last: Files, _ next: inout Files) -> [Validity] {
         switch user.certificates {
         case .loaded(let validities): return validities
         case .file(let path):
-            var file = next.files[path] ?? last.files[path]
+            var file = next[path] ?? last[path]
             if case let version = FileVersion(path), version != file?.version {
                 file = (version, (try? TLSFile(path).validities()) ?? file?.validities ?? [])
             }
-            next.files[path] = file
+            next[path] = file
             return file?.validities ?? []
         }
     }
 
-    private static func alarmKind(_ problem: CertificateProblem) -> String {
-        guard problem.validity.kind == .certificate else { return "revocation_list_invalid" }
-        return problem.isInvalid ? "certificate_invalid" : "certificate_expiring"
-    }
-
-    private func raise(_ name: String, _ problem: CertificateProblem, _ user: CertificateUser) {
-        let validity = problem.validity
-        let effect =
-            validity.kind == .revocationList
-            ? ", so the clients that it covers are refused"
-            : problem.isInvalid ? ", so peers that verify it cannot connect" : ""
-        alarms.activate(
-            name,
-            details: [
-                "user": .text(user.id), "file": .text(validity.file), "subject": .text(validity.subject),
-                "valid_from": .text(Validity.text(ofSeconds: validity.start)),
-                "valid_until": .text(Validity.text(ofSeconds: validity.end)),
-            ],
-            message: "\(user.id): \(problem.description.escaped)\(effect). Next: \(problem.remedy)"
-                + (user.reloadCommand.map { ", and run: \($0)" } ?? ""))
+    private static func problem(_ found: CertificateProblem, of user: CertificateUser) -> Problem {
+        let validity = found.validity
+        let fault: CertificateFault = (
+            user: user.id, file: validity.file, subject: validity.subject,
+            validFrom: Validity.text(ofSeconds: validity.start), validUntil: Validity.text(ofSeconds: validity.end),
+            reason: found.description.escaped,
+            next: found.remedy + (user.reloadCommand.map { ", and run: \($0)" } ?? "")
+        )
+        guard validity.kind == .certificate else { return Alarms.clients.revocationListInvalid(fault) }
+        return found.isInvalid ? Alarms.clients.certificateInvalid(fault) : Alarms.clients.certificateExpiring(fault)
     }
 }

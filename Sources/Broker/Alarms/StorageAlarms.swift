@@ -1,6 +1,6 @@
-import Buffers
 import Glibc
 import Logging
+import Problems
 import Storage
 import Synchronization
 
@@ -8,18 +8,6 @@ import Synchronization
 ///
 /// Any thread.
 final class StorageAlarms: Sendable {
-    /// While what has to be stored is refused for want of room.
-    static let full = "disk_full"
-    /// While nothing can be written for want of open files or memory.
-    static let shortage = "storage_shortage"
-    /// From an error of the disk until the node starts again.
-    static let failed = "storage_failed"
-    /// From when it was found until the node starts again, or until an operator has seen it.
-    static let damaged = "storage_damaged"
-
-    /// While reads fail.
-    static let unreadable = "storage_unreadable"
-
     /// Timer ticks without a failed read after which its alarm ends. Readers retry more often.
     private static let unreadableTicks = 6
 
@@ -71,11 +59,7 @@ final class StorageAlarms: Sendable {
             logger.error(
                 "The disk is full; messages that must be persisted are refused until space is available.",
                 metadata: ["storage.free": "\(free)", "storage.needed": "\(needed)"])
-            alarms.activate(
-                Self.full, details: ["free": .integer(free), "needed": .integer(needed)],
-                message:
-                    "the disk is full: new persistent sessions and messages that must be persisted are refused until \(needed) bytes are free"
-            )
+            alarms.activate(Alarms.storage.diskFull((free: free, needed: needed)))
         case .diskRoom(let free):
             guard endFull() else { return }
             logger.notice(
@@ -85,33 +69,28 @@ final class StorageAlarms: Sendable {
                 logger.error("A store was closed while it could not write. Its last records are dropped.")
             }
             _ = endFull()
-            alarms.deactivate(Self.shortage)
+            alarms.deactivate(Alarms.storage.shortage.id)
         case .shortage(let code):
             let reason = String(cString: strerror(code))
             logger.error(
                 "The store cannot write; nothing that must be persisted is acknowledged until it recovers. Raise the open file limit, or give the machine more memory.",
                 metadata: ["error": "\(reason)"])
-            alarms.activate(
-                Self.shortage, details: ["reason": .text(reason)],
-                message: "nothing that must be persisted is acknowledged: \(reason)")
+            alarms.activate(Alarms.storage.shortage(reason))
         case .shortageOver:
             logger.notice("The store can write again.")
-            alarms.deactivate(Self.shortage)
+            alarms.deactivate(Alarms.storage.shortage.id)
         case .found(let finding): lost([finding])
         case .unreadable(let path, let code): readFailed(path, reason: String(cString: strerror(code)))
         case .failed(let error):
             logger.critical(
                 "The disk has failed; nothing is persisted or acknowledged until the node restarts.",
                 metadata: ["error": "\(error)"])
-            alarms.activate(
-                Self.failed, details: ["reason": .text("\(error)")],
-                message: "nothing is persisted or acknowledged until the node restarts: \(error)")
+            alarms.activate(Alarms.storage.failed("\(error)"))
         }
     }
 
     func tell(damagedRaftLog reason: String) {
-        alarms.activate(
-            Self.damaged, details: ["reason": .text(reason)], message: "the Raft log of sessions is damaged: \(reason)")
+        alarms.activate(Alarms.storage.damaged(.raftLog(reason: reason)))
     }
 
     /// - Returns: whether the alarm has ended.
@@ -119,14 +98,14 @@ final class StorageAlarms: Sendable {
         guard isFull.exchange(false, ordering: .relaxed),
             shared.fullStores.subtract(1, ordering: .relaxed).newValue == 0
         else { return false }
-        alarms.deactivate(Self.full)
+        alarms.deactivate(Alarms.storage.diskFull.id)
         return true
     }
 
     /// Call it twice a second, for one of the node's stores.
     func timerTick() {
         shared.unreadableTicks.withLock { ticks in
-            if ticks == 1 { alarms.deactivate(Self.unreadable) }
+            if ticks == 1 { alarms.deactivate(Alarms.storage.unreadable.id) }
             ticks = max(0, ticks - 1)
         }
     }
@@ -134,10 +113,7 @@ final class StorageAlarms: Sendable {
     private func readFailed(_ path: String, reason: String) {
         shared.unreadableTicks.withLock { ticks in
             guard exchange(&ticks, with: Self.unreadableTicks) == 0 else { return }
-            alarms.activate(
-                Self.unreadable, details: ["file": .text(path), "reason": .text(reason)],
-                message: "cannot read \(path): \(reason). Its messages stay queued, and the read is retried."
-                    + " Next: check the disk")
+            alarms.activate(Alarms.storage.unreadable((file: path, reason: reason)))
         }
     }
 
@@ -155,17 +131,8 @@ final class StorageAlarms: Sendable {
             }
             return damage
         }
-        var message = "the store is damaged and data was lost: \(damage.places[0])"
-        if damage.places.count > 1 { message += " and elsewhere" }
-        if damage.messages > 0 {
-            message += "; at least \(damage.messages.counting("queued message is", "queued messages are")) affected"
-        }
         alarms.activate(
-            Self.damaged,
-            details: [
-                "places": .list(damage.places), "findings": .integer(damage.count),
-                "messages": .integer(damage.messages),
-            ], message: message)
+            Alarms.storage.damaged(.records(places: damage.places, findings: damage.count, messages: damage.messages)))
     }
 
     private static func metadata(_ finding: Finding) -> Logger.Metadata {

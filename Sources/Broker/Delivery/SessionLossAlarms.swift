@@ -1,5 +1,6 @@
 import Access
 package import Logging
+import Problems
 import Synchronization
 
 /// Raises an alarm and logs a line a minute for each of the first sessions that lose messages, and one for all others. Any
@@ -14,31 +15,31 @@ package final class SessionLossAlarms: Sendable {
         var shownCount = 0
     }
 
-    private static let othersAlarm = "sessions_dropping"
+    private static let othersAlarm = Alarms.clients.sessionsDropping.id
     /// Milliseconds.
     private static let logInterval: Int64 = 60_000
 
     private let logger: Logger
-    /// By alarm name; at most ``SessionLosses/maxNamed`` and ``othersAlarm``.
-    private let streaks = Mutex<[String: Streak]>([:])
+    /// At most ``SessionLosses/maxNamed`` and ``othersAlarm``.
+    private let streaks = Mutex<[AlarmID: Streak]>([:])
 
     package init(logger: Logger) { self.logger = logger }
 
     /// - Parameter now: monotonic milliseconds.
     package func add(_ losses: SessionLosses, now: Int64) {
         streaks.withLock { streaks in
-            func add(_ loss: SessionLosses.Loss, to name: String) {
-                var streak = streaks[name] ?? Streak(loss: loss, lastLossAt: now)
-                let earlier = streaks[name]?.loss.count ?? 0
+            func add(_ loss: SessionLosses.Loss, to id: AlarmID) {
+                var streak = streaks[id] ?? Streak(loss: loss, lastLossAt: now)
+                let earlier = streaks[id]?.loss.count ?? 0
                 streak.loss = loss
                 streak.loss.count += earlier
                 streak.lastLossAt = now
-                streaks[name] = streak
+                streaks[id] = streak
             }
             for loss in losses.named {
-                let name = "session_dropping/\(loss.clientID.bounded)"
+                let id = Alarms.clients.sessionDropping.id(of: loss.clientID.bounded)
                 let namedCount = streaks.count - (streaks[Self.othersAlarm] == nil ? 0 : 1)
-                add(loss, to: streaks[name] != nil || namedCount < SessionLosses.maxNamed ? name : Self.othersAlarm)
+                add(loss, to: streaks[id] != nil || namedCount < SessionLosses.maxNamed ? id : Self.othersAlarm)
             }
             if let others = losses.others { add(others, to: Self.othersAlarm) }
         }
@@ -47,43 +48,37 @@ package final class SessionLossAlarms: Sendable {
     /// For one thread, which keeps the changes of an alarm in order.
     /// - Parameter now: monotonic milliseconds.
     package func update(_ alarms: AlarmTable, now: Int64) {
-        var changed: [(name: String, loss: SessionLosses.Loss)] = []
-        var unlogged: [(name: String, loss: SessionLosses.Loss)] = []
-        var ended: [String] = []
+        var changed: [(id: AlarmID, loss: SessionLosses.Loss)] = []
+        var unlogged: [(id: AlarmID, loss: SessionLosses.Loss)] = []
+        var ended: [AlarmID] = []
         streaks.withLock { streaks in
-            for (name, var streak) in streaks {
+            for (id, var streak) in streaks {
                 let isQuiet = now - streak.lastLossAt >= LossCause.quietPeriod
-                if streak.loss.count > streak.shownCount { changed.append((name, streak.loss)) }
+                if streak.loss.count > streak.shownCount { changed.append((id, streak.loss)) }
                 streak.shownCount = streak.loss.count
                 if streak.loss.count > streak.loggedCount, isQuiet || now >= streak.nextLogAt {
                     var loss = streak.loss
                     loss.count -= streak.loggedCount
-                    unlogged.append((name, loss))
+                    unlogged.append((id, loss))
                     streak.loggedCount = streak.loss.count
                     streak.nextLogAt = now + Self.logInterval
                 }
-                if isQuiet { ended.append(name) }
-                streaks[name] = isQuiet ? nil : streak
+                if isQuiet { ended.append(id) }
+                streaks[id] = isQuiet ? nil : streak
             }
         }
-        for (name, loss) in changed { raise(name, loss, in: alarms) }
-        for (name, loss) in unlogged { log(loss, ofOthers: name == Self.othersAlarm) }
-        for name in ended { alarms.deactivate(name) }
+        for (id, loss) in changed { raise(id, loss, in: alarms) }
+        for (id, loss) in unlogged { log(loss, ofOthers: id == Self.othersAlarm) }
+        for id in ended { alarms.deactivate(id) }
     }
 
-    private func raise(_ name: String, _ loss: SessionLosses.Loss, in alarms: AlarmTable) {
-        let clientID = loss.clientID.bounded
-        let count = "\(loss.count) \(loss.count == 1 ? "message" : "messages")"
-        let subject =
-            name == Self.othersAlarm
-            ? "further sessions have dropped \(count), such as \(clientID.isEmpty ? "one that has moved" : clientID)"
-            : "the session of \(clientID) has dropped \(count)"
-        alarms.activate(
-            name,
-            details: [
-                "clientid": .text(clientID), "reason": .text(loss.cause.rawValue), "dropped": .integer(loss.count),
-            ],
-            message: "\(subject): \(loss.cause.explanation). Next: \(loss.cause.remedy)")
+    private func raise(_ id: AlarmID, _ loss: SessionLosses.Loss, in alarms: AlarmTable) {
+        let drops: SessionDrops = (
+            clientID: loss.clientID.bounded, count: loss.count, reason: loss.cause.rawValue,
+            explanation: loss.cause.explanation, next: loss.cause.remedy
+        )
+        let types = Alarms.clients
+        alarms.activate(id == Self.othersAlarm ? types.sessionsDropping(drops) : types.sessionDropping(drops))
     }
 
     private func log(_ loss: SessionLosses.Loss, ofOthers: Bool) {

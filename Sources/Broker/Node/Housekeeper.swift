@@ -2,6 +2,7 @@ import Access
 import Buffers
 import Listeners
 import Logging
+import Problems
 import Synchronization
 
 /// The node's periodic work, on a thread of its own: peaks, reports, alarms and the links' timers. What has to publish or
@@ -20,9 +21,6 @@ final class Housekeeper: @unchecked Sendable {
     /// A task has been posted and has not run, so a blocked shard gets no more.
     private let isTaskPending = Atomic<Bool>(false)
     private var thread: NamedThread?
-    /// The sources of access control that have an active alarm.
-    private var accessAlarms: Set<String> = []
-    private var closedListeners: Set<String> = []
     private var ruleAlarms = RuleAlarms()
     private var payloadAlarms = PayloadAlarms()
     /// The system clock minus the monotonic clock at the last tick, in milliseconds.
@@ -94,36 +92,30 @@ final class Housekeeper: @unchecked Sendable {
 
     /// One alarm for each service or file that access control cannot reach, and for each database with a malformed row.
     private func updateAccessAlarms() {
-        var active: Set<String> = []
+        let types = Alarms.clients
+        var problems: [Problem] = []
         for entry in node.access?.statuses ?? [] {
-            func activate(_ name: String, reason: String, message: String) {
-                active.insert(name)
-                node.alarms.activate(
-                    name, details: ["resource_id": .text(entry.name), "reason": .text(reason)], message: message)
+            if let reason = entry.problem {
+                let outage = entry.kind == .authentication ? types.authentication : types.authorization
+                problems.append(
+                    outage(
+                        (
+                            resource: entry.name, listener: entry.listener, entry: "\(entry.number):\(entry.id)",
+                            reason: reason
+                        )))
             }
-            if let problem = entry.problem {
-                activate(entry.name, reason: "resource_down", message: "\(entry.name) is unavailable: \(problem)")
-            }
-            if let problem = entry.rowProblem {
-                activate("malformed_row:\(entry.name)", reason: "malformed_row", message: problem)
-            }
+            if let cause = entry.rowProblem { problems.append(types.malformedRow((entry: entry.name, cause: cause))) }
         }
-        for name in accessAlarms.subtracting(active) { node.alarms.deactivate(name) }
-        accessAlarms = active
+        node.alarms.replace(
+            types.authentication.kind, types.authorization.kind, types.malformedRow.kind, with: problems)
     }
 
     /// One alarm for each listener that refuses all clients because it has no usable authenticator.
     private func updateListenerAlarms() {
-        for login in node.access?.logins ?? [] {
-            let id = login.listener.id
-            guard login.state == .closed else {
-                if closedListeners.remove(id) != nil { node.alarms.deactivate("listener_closed:\(id)") }
-                continue
-            }
-            closedListeners.insert(id)
-            node.alarms.activate(
-                "listener_closed:\(id)", details: ["listener": .text(id), "reason": .text(login.reason.rawValue)],
-                message: "\(id) refuses all clients: \(login.reason.text). Create or enable an authenticator.")
+        let closed = Alarms.clients.listenerClosed
+        let problems = (node.access?.logins ?? []).filter { $0.state == .closed }.map {
+            closed((listener: $0.listener.id, reason: $0.reason.rawValue, explanation: $0.reason.text))
         }
+        node.alarms.replace(closed.kind, with: problems)
     }
 }

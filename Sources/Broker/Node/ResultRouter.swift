@@ -1,6 +1,7 @@
 import Buffers
 import Dispatcher
 import MQTTCodec
+import Problems
 import RowQueue
 import RuleEngine
 import RuleState
@@ -79,13 +80,7 @@ final class ResultRouter: StateHost {
     }
 
     func setMissing(_ isMissing: Bool, rule id: String) {
-        let name = "rule_removed/\(id)"
-        guard isMissing else { return _ = alarms.deactivate(name) }
-        alarms.activate(
-            name, details: ["rule_id": .text(id)],
-            message:
-                "the removed rule \(id) has results that no action has received. Next: add a rule with that id and keep it until this alarm clears"
-        )
+        alarms.set(Alarms.rules.removed.id(of: id), to: isMissing ? Alarms.rules.removed(id) : nil)
     }
 
     func count(held: [GateVerdict: Int], of ruleID: String) {

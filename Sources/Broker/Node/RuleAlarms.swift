@@ -1,3 +1,4 @@
+import Problems
 import RuleEngine
 import RuleState
 
@@ -15,51 +16,42 @@ struct RuleAlarms {
     private static let quietPeriod: Int64 = 300_000
 
     private var streaks: [String: Streak] = [:]
-    private var active: Set<String> = []
+    private var active: Set<AlarmID> = []
 
     mutating func update(_ rules: [InstalledRule], in table: AlarmTable, now: Int64) {
-        var raised: Set<String> = []
+        var raised: Set<AlarmID> = []
         let known = exchange(&streaks, with: [:])
         for rule in rules where rule.isEnabled {
             if let obstacle = rule.state?.obstacle {
-                let name = "rule_state_unavailable/\(rule.id)"
-                raised.insert(name)
-                table.activate(
-                    name, details: ["rule_id": .text(rule.id)],
-                    message: "the rule \(rule.id) is not accepting input: \(obstacle.rawValue)")
+                let problem = Alarms.rules.stateUnavailable((rule: rule.id, reason: obstacle.rawValue))
+                raised.insert(problem.id)
+                table.activate(problem)
             }
             let failures = rule.failures
             guard failures.all > 0 else { continue }
             var streak = known[rule.id].flatMap { $0.rule === rule ? $0 : nil } ?? Streak(rule: rule)
             if now - streak.lastFailure >= Self.quietPeriod { streak.length = 0 }
-            let name = "rule_failing/\(rule.id)"
             if failures.all > streak.counted.all {
                 // The state rejects an input that was acknowledged, so one is enough.
                 streak.length +=
                     failures.rejected > streak.counted.rejected ? Self.minStreak : failures.all - streak.counted.all
                 streak.counted = failures
                 streak.lastFailure = now
-                if streak.length >= Self.minStreak { raise(name, for: rule, count: failures.all, in: table) }
+                if streak.length >= Self.minStreak { raise(for: rule, count: failures.all, in: table) }
             }
-            if streak.length >= Self.minStreak { raised.insert(name) }
+            if streak.length >= Self.minStreak { raised.insert(Alarms.rules.failing.id(of: rule.id)) }
             streaks[rule.id] = streak
         }
-        for name in exchange(&active, with: raised).subtracting(raised).sorted() { table.deactivate(name) }
+        let ended = exchange(&active, with: raised).subtracting(raised)
+        for id in ended.sorted(by: { $0.name < $1.name }) { table.deactivate(id) }
     }
 
-    /// The explanation may quote a payload, which not everybody who sees alarms may read.
-    private func raise(_ name: String, for rule: InstalledRule, count: Int, in table: AlarmTable) {
+    private func raise(for rule: InstalledRule, count: Int, in table: AlarmTable) {
         guard let last = rule.totals.lastFailure else { return }
-        let place = [("client", last.clientID), ("topic", last.topic)].filter { !$0.1.isEmpty }
-            .map { ", \($0) \($1.prefix(256))" }.joined()
+        let clientID = String(last.clientID.prefix(256))
+        let topic = String(last.topic.prefix(256))
         table.activate(
-            name,
-            details: [
-                "rule_id": .text(rule.id), "error": .text(last.error.name),
-                "clientid": .text(String(last.clientID.prefix(256))), "topic": .text(String(last.topic.prefix(256))),
-            ],
-            message:
-                "the rule \(rule.id) has failed \(count == 1 ? "once" : "\(count) times"), most recently with \(last.error.name)\(place). "
-                + "Next: sluice ctl rules show \(rule.id)")
+            Alarms.rules.failing(
+                (rule: rule.id, count: count, error: last.error.name, clientID: clientID, topic: topic)))
     }
 }

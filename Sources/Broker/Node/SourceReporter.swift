@@ -1,6 +1,7 @@
 import Buffers
 import Dispatcher
 import Logging
+import Problems
 import Synchronization
 
 /// Turns the sources' reports into alarms and log lines. Any thread.
@@ -19,11 +20,9 @@ final class SourceReporter: Sendable {
 
     func report(_ report: SourceReport, source id: String) {
         switch report {
-        case .disconnected(nil): alarms.deactivate("source_disconnected/\(id)")
-        case .disconnected(let reason?):
-            alarms.activate(
-                "source_disconnected/\(id)", details: ["source_id": .text(id)],
-                message: "the source \(id) is disconnected: \(reason). Next: check the remote broker and the connector")
+        case .disconnected(let reason):
+            let alarm = Alarms.rules.sourceDisconnected
+            alarms.set(alarm.id(of: id), to: reason.map { alarm((source: id, reason: $0)) })
         case .lostSession: reportLostSession(of: id)
         case .lacksBridge:
             logger.warning(
@@ -39,19 +38,15 @@ final class SourceReporter: Sendable {
     }
 
     private func reportLostSession(of id: String) {
-        let name = "source_session_lost/\(id)"
+        let problem = Alarms.rules.sourceSessionLost(id)
         logger.error("The remote broker has lost a source's session.", metadata: ["source.id": "\(id)"])
-        alarms.activate(
-            name, details: ["source_id": .text(id)],
-            message:
-                "the remote broker had lost the session of the source \(id), so the messages published while it was "
-                + "disconnected are missing. Next: enable persistence at that broker, and check its session expiry")
+        alarms.activate(problem)
         let count = losses.withLock { losses in
             losses[id, default: 0] += 1
             return losses[id]
         }
         timers.async(afterMilliseconds: Int(SourceReport.lostSessionPeriod)) { [self] in
-            if losses.withLock({ $0[id] }) == count { alarms.deactivate(name) }
+            if losses.withLock({ $0[id] }) == count { alarms.deactivate(problem.id) }
         }
     }
 }

@@ -3,6 +3,7 @@ import Buffers
 import ConfigSchema
 import Dispatch
 import Logging
+import Problems
 import RowQueue
 
 /// Finishes an archive's files and applies its retention, off the writing thread.
@@ -142,13 +143,11 @@ final class ArchiveKeeper: @unchecked Sendable {
 
     private func setAlarms() {
         if let shortOfSpace, .now >= shortOfSpace.until { self.shortOfSpace = nil }
-        let advice = shortOfSpace.map {
-            "the disk has less free space than retention.min_free, so the oldest files are deleted early"
-                + ($0.notUploaded > 0 ? ", \($0.notUploaded) of them before their upload" : "")
-                + "; free up space or lower retention.max_bytes"
-        }
-        settings.setAlarm("archive_disk_low:\(settings.name)", advice)
+        let name = settings.name
+        let diskLow = Alarms.archives.diskLow
         settings.setAlarm(
-            "archive_maintenance:\(settings.name)", failure.map { "files cannot be compressed or deleted: \($0)" })
+            diskLow.id(of: name), shortOfSpace.map { diskLow((archive: name, notUploaded: $0.notUploaded)) })
+        let maintenance = Alarms.archives.maintenance
+        settings.setAlarm(maintenance.id(of: name), failure.map { maintenance((archive: name, reason: $0)) })
     }
 }

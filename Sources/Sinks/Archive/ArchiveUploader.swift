@@ -3,6 +3,7 @@ import Buffers
 import Dispatch
 import Glibc
 import Logging
+import Problems
 import Synchronization
 
 /// Uploads an archive's finished files in the background, and retries for as long as it takes. A file that fails holds up
@@ -70,7 +71,7 @@ final class ArchiveUploader: @unchecked Sendable {
             && (try? upload.pending())?.isEmpty == true
     }
 
-    private var alarm: String { "archive_upload:\(settings.name)" }
+    private var alarm: AlarmID { Alarms.archives.upload.id(of: settings.name) }
     private var isCancelled: Bool { isStopped.load(ordering: .relaxed) }
 
     /// - Parameter retries: false to leave the files that have failed to the next retry.
@@ -162,7 +163,7 @@ final class ArchiveUploader: @unchecked Sendable {
             logger.notice("Archive uploads have resumed.", metadata: metadata)
         }
         loggedProblem = problem
-        settings.setAlarm(alarm, alarmText)
+        settings.setAlarm(alarm, alarmText.map { Alarms.archives.upload((archive: settings.name, cause: $0)) })
     }
 
     private var alarmText: String? {

@@ -2,6 +2,7 @@ package import Archive
 package import Buffers
 package import ConfigSchema
 package import Dispatcher
+package import Problems
 package import RowQueue
 package import RuleEngine
 
@@ -38,7 +39,7 @@ package struct SinkConfiguration: Sendable {
 /// What the node offers its sinks.
 package struct SinkEnvironment: Sendable {
     /// Activates an alarm, or with nil ends it.
-    package typealias AlarmSetter = @Sendable (_ name: String, _ message: String?) -> Void
+    package typealias AlarmSetter = @Sendable (AlarmID, Problem?) -> Void
 
     /// Absolute. Relative paths are below it.
     package let dataDirectory: String

@@ -1,5 +1,6 @@
 import ConfigSchema
 import Dispatcher
+import Problems
 import Redis
 import RowQueue
 
@@ -57,7 +58,7 @@ struct RedisSinkType: SinkType {
             RecordTemplates(action, password: connector[Fields.server][RedisFields.password]))
         let keepsOrder = action.values[DeliveryFields.order] != .none
         let waits = server.primaryName != nil && action.values[Fields.waitsForReplicas]
-        let alarm = "redis_replication:\(name):\(action.name)"
+        let id = "\(name):\(action.name)"
         let hosts = server.hosts.map(\.description).joined(separator: ",")
         var definition = SinkDefinition(
             action, environment, type: name, renderer: renderer,
@@ -66,7 +67,10 @@ struct RedisSinkType: SinkType {
         ) { [setAlarm = environment.setAlarm] poller, timeouts, logger in
             // Each answer to WAIT is progress for the transfer.
             let timeout = min(1000, max(1, Int64(timeouts.answer / 3 / .milliseconds(1))))
-            let replicaWait = waits ? ReplicaWait(timeout: timeout) { setAlarm(alarm, $0) } : nil
+            let alarm = Alarms.actions.redisReplication
+            let report = { (cause: String?) in setAlarm(alarm.id(of: id), cause.map { alarm((action: id, cause: $0)) })
+            }
+            let replicaWait = waits ? ReplicaWait(timeout: timeout, setAlarm: report) : nil
             return RedisWriter(server, renderer, keepsOrder: keepsOrder, replicaWait, timeouts, poller, logger)
         }
         // The rows for a forbidden key hold up no others.

@@ -1,6 +1,7 @@
 import Broker
 import Control
 import Dispatcher
+import Problems
 
 /// A subscriber and a receiver stop, while a burst fills the session's queue and the action's buffer or the dead letters.
 ///
@@ -156,7 +157,7 @@ final class Overload {
         let alarms = world.nodes.filter(\.isMember).flatMap { node in
             (try? node.run(AlarmOperations.list, .init(activated: true))) ?? []
         }
-        guard !alarms.contains(where: { $0.name.hasPrefix("rows_lost") }) else { return }
+        guard !alarms.contains(where: { $0.id.kind == Alarms.actions.rowsLost.kind }) else { return }
         world.report(.alarmMissing, "a buffer has dropped rows, and no node raises rows_lost")
     }
 

@@ -1,4 +1,5 @@
 import Broker
+import Problems
 
 /// A node that says it is ready can serve: it acknowledges, exchanges messages with the other ready nodes, and has the
 /// cluster's rules. A ``Probe`` on each node tries it, and the other nodes show whether it is possible at present.
@@ -60,7 +61,7 @@ final class ReadinessAudit {
     /// With full disks the nodes stay ready, and an alarm says why they refuse messages.
     private func checkExplanation(on node: SimulatedNode) {
         node.inspect { [world] broker, _ in
-            guard !broker.alarms.activated.contains(where: { $0.name == "disk_full" }) else { return }
+            guard !broker.alarms.activated.contains(where: { $0.id == Alarms.storage.diskFull.id }) else { return }
             world.report(.servingWithoutQuorum, "\(node.name) says serving, and no node acknowledges a stored message")
         }
     }

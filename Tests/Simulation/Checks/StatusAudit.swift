@@ -1,6 +1,7 @@
 import Broker
 import ClusterSimulation
 import Control
+import Problems
 import Replication
 
 /// Compares what each member says about the cluster and the session log with the facts. A status that names no
@@ -82,7 +83,8 @@ final class StatusAudit {
     }
 
     private func checkAlarm(of broker: EmbeddedBroker, on node: SimulatedNode) {
-        guard broker.state.isReady, !broker.alarms.activated.contains(where: { $0.name == "sessions_unavailable" }),
+        guard broker.state.isReady,
+            !broker.alarms.activated.contains(where: { $0.id == Alarms.cluster.sessionsUnavailable.id }),
             streaks.extend("alarm \(node.name)", to: world.now)
         else { return }
         world.report(.alarmMissing, "\(node.name) is ready, has no leader, and does not raise sessions_unavailable")

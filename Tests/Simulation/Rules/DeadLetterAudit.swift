@@ -1,5 +1,6 @@
 import Broker
 import Dispatcher
+import Problems
 import RowQueue
 
 /// A dead letter is an outcome only with a cause that the history justifies: its receiver has refused the row, or its
@@ -90,7 +91,7 @@ final class DeadLetterAudit {
             }
         } catch { world.report(.noProgress, "\(node.name) cannot purge its dead letters: \(error.reason)") }
         // It would last for ten minutes.
-        let wasActive = node.broker?.alarms.deactivate("dead_letters_dropped") == true
+        let wasActive = node.broker?.alarms.deactivate(Alarms.actions.deadLettersDropped.id) == true
         if letters.losses.overLimit > 0, !wasActive {
             world.report(.alarmMissing, "\(node.name) has dropped dead letters silently")
         }

@@ -1,6 +1,7 @@
 import Broker
 import Dispatcher
 import Membership
+import Problems
 import RowQueue
 
 /// The receivers, and the outcome of each acknowledged row: it reaches its own receiver as its action is configured, is a
@@ -207,8 +208,8 @@ final class RowAudit {
     private func deactivateRefusalAlarms(on node: SimulatedNode) {
         guard let alarms = node.broker?.alarms else { return }
         for alarm in alarms.activated
-        where alarm.name.hasPrefix("rows_refused:") || alarm.message.contains("cannot deliver: refused") {
-            _ = alarms.deactivate(alarm.name)
+        where alarm.id.kind == Alarms.actions.rowsRefused.kind || alarm.message.contains("cannot deliver: refused") {
+            _ = alarms.deactivate(alarm.id)
         }
     }
 

@@ -4,6 +4,7 @@ package import Logging
 import Membership
 package import Mesh
 package import NodeConfig
+import Problems
 import Replication
 import Synchronization
 
@@ -34,8 +35,6 @@ package final class RunningCluster: Sendable {
     private static let absenceMilliseconds: Int64 = 3000
     /// The part of that time for which it waits for the cluster time, before it opens its stores.
     private static let clockMilliseconds: Int64 = 1000
-    private static let exclusionAlarm = "cluster_excluded"
-
     let node: ClusterNode
     let discovery: ClusterDiscovery?
     /// Where other nodes reach this one.
@@ -97,14 +96,8 @@ package final class RunningCluster: Sendable {
         mesh.observe { [weak node] in node?.handle($0) }
         node.observeExclusion { [weak broker] refusal in
             broker?.setExcluded(refusal != nil)
-            guard let refusal else {
-                broker?.alarms.deactivate(Self.exclusionAlarm)
-                return
-            }
-            broker?.alarms.activate(
-                Self.exclusionAlarm, details: ["node": .text(name)],
-                message: "the cluster has excluded \(name), which accepts no clients: "
-                    + "\(refusal.explanation); next: sluice ctl cluster join <Node>")
+            let excluded = Alarms.cluster.excluded
+            broker?.alarms.set(excluded.id, to: refusal.map { excluded((node: name, reason: $0.explanation)) })
         }
         // Where the configuration names nodes they are looked for there, too: all may have moved.
         if case .fromList = settings.discovery {

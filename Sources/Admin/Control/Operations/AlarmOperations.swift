@@ -62,22 +62,24 @@ package enum AlarmOperations {
         let alarms = (query.activated != false ? table.activated : []) + (query.activated != true ? table.history : [])
         func time(_ microseconds: Int64) -> String { Timestamp.rfc3339(milliseconds: microseconds / 1000) }
         return alarms.map { alarm in
-            let id = AlarmID(name: alarm.name)
+            let id = alarm.id
             return AlarmRecord(
                 node: plane.node.name, name: alarm.name, message: alarm.message, activated: alarm.isActive,
                 activateAt: time(alarm.activatedAt), deactivateAt: alarm.deactivatedAt.map(time),
                 duration: Int(alarm.duration(now: now)), details: alarm.details.mapValues(json), kind: id.kind.name,
-                subject: id.subject, severity: id.kind.severity.rawValue, cause: alarm.message, remedy: id.kind.remedy)
+                subject: id.subject, severity: id.kind.severity.rawValue, cause: alarm.problem.cause,
+                remedy: alarm.problem.next ?? id.kind.remedy)
         }
     }
 
     package static let deactivate = ControlOperation<Target, Done>.change("alarms.deactivate", audit: \.id) {
         plane, _, alarm in
-        guard plane.node.alarms.deactivate(alarm.id) else {
+        let id = AlarmID(name: alarm.id)
+        guard plane.node.alarms.deactivate(id) else {
             throw ControlError(
                 .notFound, "no alarm \"\(alarm.id)\" is active; sluice ctl alarms activated lists the active alarms")
         }
-        if alarm.id == RuleDeployment.driftAlarm { try plane.rules.acceptRemovals() }
+        if id == Alarms.rules.drift.id { try plane.rules.acceptRemovals() }
         return Done()
     }
 
@@ -86,7 +88,7 @@ package enum AlarmOperations {
         return Done()
     }
 
-    private static func json(_ detail: Alarm.Detail) -> JSONValue {
+    private static func json(_ detail: Problem.Detail) -> JSONValue {
         switch detail {
         case .text(let text): .string(text)
         case .integer(let number): .integer(number)

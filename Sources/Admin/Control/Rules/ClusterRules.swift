@@ -5,6 +5,7 @@ import Glibc
 import Logging
 import Membership
 import Mesh
+import Problems
 import RowQueue
 import RuleFiles
 import RuleSets
@@ -277,7 +278,7 @@ final class ClusterRules: RuleSource {
         if let first = drift.first {
             first.raise(in: alarms, among: drift.map(\.object.id))
         } else {
-            alarms.deactivate(RuleDeployment.driftAlarm)
+            alarms.deactivate(Alarms.rules.drift.id)
         }
     }
 

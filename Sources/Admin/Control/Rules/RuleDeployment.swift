@@ -46,10 +46,6 @@ package final class RuleDeployment: Sendable {
         }
     }
 
-    package static let refusedAlarm = "rules_not_loaded"
-    package static let driftAlarm = "rules_drift"
-    package static let incompleteAlarm = "rules_incomplete"
-
     package let editor: RuleEditor
     private let installer: RuleInstaller
     private let status: RuleLoadStatus

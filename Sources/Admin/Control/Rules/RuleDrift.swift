@@ -1,6 +1,7 @@
 import Broker
 import Membership
 import Mesh
+import Problems
 
 /// A rule, action or connector on which a node's files disagree with the active rules or with other nodes' files.
 struct RuleDrift {
@@ -70,17 +71,16 @@ struct RuleDrift {
     /// Raises or updates the `rules_drift` alarm.
     /// - Parameter ids: of all objects that differ, this one first.
     func raise(in alarms: AlarmTable, among ids: [String]) {
-        let more = ids.count > 1 ? " (first of \(ids.count) differences)" : ""
-        alarms.activate(
-            RuleDeployment.driftAlarm,
-            details: [
-                "node": .text(node), "file": .text(object.origin), "hash": .text(metaHex(object.hash)),
-                "in_force": .text(activeHash.map(metaHex) ?? "none"), "objects": .list(Array(ids.prefix(10))),
-            ], message: "\(reason)\(more). Next: \(nextStep)")
+        let difference: RuleDifference = (
+            node: node, objects: ids, file: object.origin, hash: metaHex(object.hash),
+            activeHash: activeHash.map(metaHex),
+            reason: reason, next: nextStep
+        )
+        alarms.activate(Alarms.rules.drift(difference))
     }
 
     private static func keep(on nodes: String) -> String {
-        "to keep it, restore the file on \(nodes) or run sluice ctl alarms deactivate \(RuleDeployment.driftAlarm) there"
+        "to keep it, restore the file on \(nodes) or run sluice ctl alarms deactivate \(Alarms.rules.drift.name) there"
     }
 
     private static func list(_ nodes: [String]) -> String { nodes.joined(separator: ", ") }

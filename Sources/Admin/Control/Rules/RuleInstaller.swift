@@ -2,6 +2,7 @@ import Broker
 import ConfigSchema
 import Logging
 import Membership
+import Problems
 import RowQueue
 import RuleFiles
 import RuleSets
@@ -119,7 +120,7 @@ final class RuleInstaller: Sendable {
         .filter { !$0.1.isEmpty }
         .map { (what: $0.0, lines: $0.1.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }) }
         guard !groups.isEmpty else {
-            alarms.deactivate(RuleDeployment.incompleteAlarm)
+            alarms.deactivate(Alarms.rules.incomplete.id)
             return
         }
         let node = compiler.options.nodeName
@@ -127,10 +128,8 @@ final class RuleInstaller: Sendable {
             "\(lines.count) of the cluster's rules, actions or connectors \(what) on \(node): \(lines[0])"
         }
         alarms.activate(
-            RuleDeployment.incompleteAlarm,
-            details: ["node": .text(node), "objects": .list(Array(groups.flatMap(\.lines).prefix(10)))],
-            message: sentences.joined(separator: "; ")
-                + ". Next: fix it there; then run sluice ctl rules reload for a file, or restart for a variable")
+            Alarms.rules.incomplete(
+                (node: node, objects: groups.flatMap(\.lines), cause: sentences.joined(separator: "; "))))
         for (what, lines) in groups {
             logger.error(
                 "Some of the cluster's rules \(what) on this node.",

@@ -2,6 +2,7 @@ import Broker
 package import ConfigSchema
 import Glibc
 package import Membership
+import Problems
 package import RuleSets
 import Synchronization
 
@@ -74,7 +75,7 @@ final class RuleLoadStatus: Sendable {
             state.lastFailure = nil
             state.lastSuccess = Int(time(nil))
         }
-        alarms.deactivate(RuleDeployment.refusedAlarm)
+        alarms.deactivate(Alarms.rules.notLoaded.id)
     }
 
     /// The files themselves are at fault. A node without other rules does not start, so it needs no alarm.
@@ -82,16 +83,12 @@ final class RuleLoadStatus: Sendable {
         let failure = report.errors.first ?? ""
         state.withLock { $0.lastFailure = failure }
         guard report.generation > 0 || hasHadValidFiles else { return }
-        alarms.activate(
-            RuleDeployment.refusedAlarm,
-            details: ["problems": .list(Array(report.errors.prefix(10))), "generation": .integer(report.generation)],
-            message: "the rule files were refused, the previous rules stay active: \(failure)")
+        alarms.activate(Alarms.rules.notLoaded(.invalid(errors: report.errors, generation: report.generation)))
     }
 
     func fail(inCluster failure: MetaFailure, generation: Int) {
         state.withLock { $0.lastFailure = failure.description }
         alarms.activate(
-            RuleDeployment.refusedAlarm, details: ["generation": .integer(generation)],
-            message: "the cluster has not accepted this node's rule files; the committed rules stay active: \(failure)")
+            Alarms.rules.notLoaded(.byCluster(reason: failure.reason, next: failure.next, generation: generation)))
     }
 }

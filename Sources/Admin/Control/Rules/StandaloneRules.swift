@@ -2,6 +2,7 @@ import Broker
 import ConfigSchema
 import Membership
 import Mesh
+import Problems
 import RowQueue
 import RuleFiles
 import RuleSets
@@ -104,7 +105,7 @@ final class StandaloneRules: RuleSource {
     private func report(heldBack: [RuleObject]) -> String? {
         guard let object = heldBack.first, let active = store.state.rules.objects[object.id] else {
             status.note(heldBack: nil)
-            alarms.deactivate(RuleDeployment.driftAlarm)
+            alarms.deactivate(Alarms.rules.drift.id)
             return nil
         }
         let drift = RuleDrift(

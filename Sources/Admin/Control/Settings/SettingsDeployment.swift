@@ -4,6 +4,7 @@ import ConfigSchema
 package import Logging
 package import Membership
 package import NodeConfig
+import Problems
 import Storage
 import Synchronization
 
@@ -35,8 +36,6 @@ package final class SettingsDeployment: Sendable {
         var refusal = ""
         var isContributing = false
     }
-
-    private static let alarm = "settings_not_in_force"
 
     private let node: BrokerNode
     private let follower: StateFollower
@@ -210,12 +209,10 @@ package final class SettingsDeployment: Sendable {
         }
         guard isNew else { return }
         guard !refusal.isEmpty else {
-            node.alarms.deactivate(Self.alarm)
+            node.alarms.deactivate(Alarms.cluster.settingsNotApplied.id)
             return
         }
-        node.alarms.activate(
-            Self.alarm, details: ["problems": .text(refusal)],
-            message: "cluster settings conflict with this node's configuration file")
+        node.alarms.activate(Alarms.cluster.settingsNotApplied(refusal))
         logger.error(
             "Cluster settings conflict with this node's configuration file, and are not applied here.",
             metadata: ["error": "\(refusal)"])

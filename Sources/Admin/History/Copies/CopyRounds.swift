@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import Buffers
+import Problems
 import Sinks
 
 /// One round after the other: exchange reports, plan, send, delete surplus copies, raise alarms. Confined to the copier's
@@ -112,7 +113,7 @@ struct CopyRounds {
             plan.lacking.filter { !sent.contains($0.name) }.map { ($0.name.archive, 1) }, uniquingKeysWith: +)
         for name in lacking.keys where counts[name] == nil {
             lacking[name] = nil
-            alarms.deactivate("archive_copies:\(name)")
+            alarms.deactivate(Alarms.archives.copies.id(of: name))
         }
         for (name, count) in counts {
             let since = lacking[name].flatMap { count >= $0.files ? $0.since : nil } ?? .now
@@ -121,11 +122,7 @@ struct CopyRounds {
             let reason = sender.refusals.min { $0.key < $1.key }.map {
                 "\($0.key) accepts no copies: \($0.value.reason)"
             }
-            alarms.activate(
-                "archive_copies:\(name)", details: ["files": .integer(count)],
-                message:
-                    "\(count.counting("file")) of the archive \(name) \(count == 1 ? "has" : "have") too few copies; "
-                    + (reason ?? "start the cores that are down"))
+            alarms.activate(Alarms.archives.copies((archive: name, files: count, refusal: reason)))
         }
     }
 }

@@ -1,14 +1,14 @@
+import Problems
 import Replication
 import Synchronization
 
 /// Raises an alarm while the session log's state calls for an operator.
 final class SessionLogAlarms: Sendable {
     private struct Condition {
-        let name: String
+        let alarm: AlarmType<String>
         let flag: SessionLogState
         /// Milliseconds for which the flag must be set.
         let delay: Int64
-        let message: String
         var since: Int64?
         var isActive = false
     }
@@ -16,17 +16,9 @@ final class SessionLogAlarms: Sendable {
     private let alarms: AlarmTable
     private let node: String
     private let conditions = Mutex([
-        Condition(
-            name: "sessions_unavailable", flag: .unavailable, delay: 0,
-            message: "the session log is unavailable: persistent sessions and the messages for them are refused."
-                + " Next: check the cores, their disks and their links; sluice ctl cluster status shows what is wrong"
-        ),
+        Condition(alarm: Alarms.cluster.sessionsUnavailable, flag: .unavailable, delay: 0),
         // Every cluster begins this way, until its second core has copied the store.
-        Condition(
-            name: "sessions_not_replicated", flag: .singleCopy, delay: 10_000,
-            message: "only one core votes in the session log, so acknowledged messages are only on its disk."
-                + " Next: keep that core running; sluice ctl cluster status shows whether the others are copying or have failed"
-        ),
+        Condition(alarm: Alarms.cluster.sessionsNotReplicated, flag: .singleCopy, delay: 10_000),
     ])
 
     init(_ alarms: AlarmTable, node: String) { (self.alarms, self.node) = (alarms, node) }
@@ -43,11 +35,7 @@ final class SessionLogAlarms: Sendable {
             }
         }
         for condition in changed {
-            if condition.isActive {
-                alarms.activate(condition.name, details: ["node": .text(node)], message: condition.message)
-            } else {
-                alarms.deactivate(condition.name)
-            }
+            alarms.set(condition.alarm.id, to: condition.isActive ? condition.alarm(node) : nil)
         }
     }
 }

@@ -8,11 +8,12 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// Nobody has said; it may be done, now or later.
     case outcomeUnknown(reason: String, next: String)
 
-    package var description: String {
+    package var description: String { next.map { "\(reason)\nNext: \($0)" } ?? reason }
+
+    package var next: String? {
         switch self {
-        case .refused(let reason, let next), .conflict(let reason, let next), .outcomeUnknown(let reason, let next):
-            next.isEmpty ? reason : "\(reason)\nNext: \(next)"
-        case .notFound(let reason): reason
+        case .refused(_, let next), .conflict(_, let next), .outcomeUnknown(_, let next): next.isEmpty ? nil : next
+        case .notFound: nil
         }
     }
 

@@ -1,4 +1,5 @@
 package import Logging
+import Problems
 package import RowQueue
 
 /// Reports that a sink loses rows or pauses publishers: at once, and then at most every ten seconds. Times are parameters, in
@@ -91,11 +92,9 @@ package struct LossMonitor {
         // Failed rows have a cause of their own, whatever keeps others queued.
         let cause = total.failed == total.total ? failure ?? reason : reason ?? failure
         let isLost = total.kept < total.total
-        let hint = total.kept > 0 ? "; see the dead letters: sluice ctl dlq list" : ""
         lossProblem = QueueHealth.Problem(
-            kind: "rows_lost", flag: isLost ? "losing rows" : "losing rows to dead letters",
-            message: "rows \(isLost ? "are lost" : "became dead letters"): \(sum)" + (cause.map { " (\($0))" } ?? "")
-                + hint)
+            Alarms.actions.rowsLost, (counts: sum, reason: cause, isLost: isLost, hasDeadLetters: total.kept > 0),
+            flag: isLost ? "losing rows" : "losing rows to dead letters")
         log(reason, logger)
     }
 
@@ -104,10 +103,7 @@ package struct LossMonitor {
             holdProblem = nil
             logger.notice("The action's buffer has space again; its publishers are resumed.")
         } else if holdProblem == nil, heldSince != 0, now >= heldSince + Self.holdDelay {
-            holdProblem = QueueHealth.Problem(
-                kind: "publishers_held", flag: "holding publishers",
-                message: "the buffer is full: its publishers are paused until space is available"
-                    + (reason.map { " (\($0))" } ?? ""))
+            holdProblem = QueueHealth.Problem(Alarms.actions.publishersHeld, reason, flag: "holding publishers")
             logger.warning(
                 "The action's buffer is full; its publishers are paused until space is available, and their pings are not answered.",
                 metadata: reason.map { ["sink.reason": "\($0)"] } ?? [:])

@@ -1,4 +1,5 @@
 import Logging
+import Problems
 import RowQueue
 
 /// Derives a sink's connection state and its alarms from the outcomes of its writes. Times are parameters.
@@ -140,7 +141,6 @@ struct ReceiverMonitor {
 
     private static func problem(stuck: [Delivery], _ sink: String) -> QueueHealth.Problem? {
         guard let first = stuck.first else { return nil }
-        let rows = stuck.count > 1 ? "\(stuck.count) rows keep" : "a row keeps"
         let effect =
             switch first.history.wait {
             case .failure, .declined: " while others are delivered, and later rows of the same order key wait"
@@ -148,20 +148,20 @@ struct ReceiverMonitor {
             case .evidence: ", and becomes a dead letter if the receiver takes another row"
             }
         return QueueHealth.Problem(
-            kind: "row_stuck", flag: "stuck row",
-            message:
-                "\(rows) failing (\(reason(of: first)); webhook-id \(first.batch.id.text))\(effect); "
-                + "fix the receiver, or run sluice ctl actions skip '\(sink)'")
+            Alarms.actions.rowStuck,
+            (
+                action: sink, count: stuck.count, reason: reason(of: first), deliveryID: first.batch.id.text,
+                effect: effect
+            ),
+            flag: "stuck row")
     }
 
-    /// A URL may hold secrets and values of rows, so a request stands for its destination.
     private static func problem(failing: [Delivery], _ sink: String) -> QueueHealth.Problem? {
         guard let first = failing.min(by: { $0.queuedAt < $1.queuedAt }) else { return nil }
         return QueueHealth.Problem(
-            kind: "destination_failing", flag: "failing destination",
-            message:
-                "\(failing.count) of its destinations \(failing.count == 1 ? "keeps" : "keep") failing (\(reason(of: first))) while "
-                + "others work; see the webhook-id \(first.batch.id.text) in sluice ctl actions deliveries '\(sink)'")
+            Alarms.actions.destinationFailing,
+            (action: sink, count: failing.count, reason: reason(of: first), deliveryID: first.batch.id.text),
+            flag: "failing destination")
     }
 
     private static func reason(of delivery: Delivery) -> String {

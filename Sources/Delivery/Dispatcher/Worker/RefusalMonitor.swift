@@ -1,4 +1,5 @@
 import Logging
+import Problems
 import RowQueue
 
 /// Counts the rows that have failed permanently since the last one was delivered, and raises an alarm for a run of them.
@@ -44,10 +45,7 @@ struct RefusalMonitor {
         }
         let known = problem
         problem = QueueHealth.Problem(
-            kind: "rows_refused", flag: "refusing rows",
-            message:
-                "every row is refused (last answer: \(reason)); see sluice ctl actions show '\(sink)', fix the action or "
-                + "the receiver, and run sluice ctl dlq replay --sink '\(sink)'")
+            Alarms.actions.rowsRefused, (action: sink, lastAnswer: reason), flag: "refusing rows")
         return problem != known
     }
 }

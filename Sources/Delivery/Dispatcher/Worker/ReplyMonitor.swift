@@ -1,4 +1,5 @@
 import Logging
+import Problems
 import RowQueue
 
 /// Reports replies that have failed or cannot be stored: at once, and then at most every ten seconds. Times are parameters, in
@@ -29,8 +30,7 @@ struct ReplyMonitor {
             return true
         }
         nextReport = now + Self.reportInterval
-        problem = QueueHealth.Problem(
-            kind: "replies_failed", flag: "replies failing", message: "a reply has failed: \(reason)")
+        problem = QueueHealth.Problem(Alarms.actions.repliesFailed, reason, flag: "replies failing")
         logger.warning("A reply has failed.", metadata: ["sink.reason": "\(reason)"])
         return true
     }

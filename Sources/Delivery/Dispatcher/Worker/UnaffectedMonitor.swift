@@ -1,4 +1,5 @@
 import Logging
+import Problems
 import RowQueue
 
 /// Raises an alarm while many rows are delivered without any effect. Times are parameters, in monotonic nanoseconds.
@@ -33,10 +34,8 @@ struct UnaffectedMonitor {
         if areMany, !hadProblem {
             logger.warning("The statement affects no row for many rows.", metadata: ["sink.records": "\(unaffected)"])
             problem = QueueHealth.Problem(
-                kind: "rows_unaffected", flag: "rows without effect",
-                message:
-                    "many rows have no effect: the statement has affected no row of the table for \(unaffected) of "
-                    + "\(delivered); check its key, ON CONFLICT and WHERE, or set allow_unaffected if that is intended")
+                Alarms.actions.rowsUnaffected, (unaffected: unaffected, delivered: delivered),
+                flag: "rows without effect")
         }
         if now >= due {
             if !areMany { problem = nil }

@@ -1,4 +1,5 @@
 import Buffers
+package import Problems
 
 /// How a queue's deliveries are going, as its worker sees it.
 package struct QueueHealth: Sendable, Equatable {
@@ -22,16 +23,19 @@ package struct QueueHealth: Sendable, Equatable {
 
     /// What raises an alarm.
     package struct Problem: Sendable, Hashable {
-        /// The alarm's name begins with it.
-        package let kind: String
+        package let kind: AlarmKind
         /// A few words, for lists.
         package let flag: String
         package let message: String
 
-        package init(kind: String, flag: String, message: String) {
+        fileprivate init(kind: AlarmKind, flag: String, message: String) {
             self.kind = kind
             self.flag = flag
             self.message = message
+        }
+
+        package init<Arguments>(_ alarm: AlarmType<Arguments>, _ arguments: Arguments, flag: String) {
+            self.init(kind: alarm.kind, flag: flag, message: alarm(arguments).message)
         }
     }
 
@@ -80,7 +84,9 @@ package struct QueueHealth: Sendable, Equatable {
 
     func append(to buffer: OutputBuffer) {
         for text in [connection.name, connection.reason ?? "", limiter?.rawValue ?? ""] { buffer.append(counted: text) }
-        buffer.append(list: problems) { for text in [$0.kind, $0.flag, $0.message] { buffer.append(counted: text) } }
+        buffer.append(list: problems) {
+            for text in [$0.kind.name, $0.flag, $0.message] { buffer.append(counted: text) }
+        }
         for number in [bytes, oldestAge ?? -1] { buffer.append(littleEndian: Int64(number)) }
         for flag in [isFull, isUnreachable, isBusy] { buffer.append(flag: flag) }
         buffer.append(littleEndian: Int64(refusedRows))
@@ -93,7 +99,7 @@ package struct QueueHealth: Sendable, Equatable {
         let reason = input.text()
         connection = [.connected, .disconnected(reason: reason), .stopped].first { $0.name == state } ?? .connecting
         limiter = Limiter(rawValue: input.text())
-        problems = input.list { Problem(kind: $0.text(), flag: $0.text(), message: $0.text()) }
+        problems = input.list { Problem(kind: .named($0.text()), flag: $0.text(), message: $0.text()) }
         bytes = input.integer()
         let age = input.integer(Int.self)
         oldestAge = age < 0 ? nil : age

@@ -1,11 +1,12 @@
 import Buffers
+import Problems
 
 /// What the queues' thread owns. It follows the shared log and the other nodes, supervises each queue, and does the disk
 /// reads for the workers. [ADR-0037]
 final class QueueCoordinator {
     /// What it tells other threads after each pass.
     struct Summary: Equatable {
-        var alarms: Set<QueueAlarm> = []
+        var alarms: Set<Problem> = []
         /// By id, the rows of removed actions.
         var parkedRows: [String: Int] = [:]
         /// It holds a lease that another core could take, or is moving rows.
@@ -105,7 +106,7 @@ final class QueueCoordinator {
             let isSpread = reports.contains { $0 != name && $1.ownRemoved[action] != nil }
             summary.alarms.insert(.removed(action, rows: rows, isOnOtherNodes: isSpread))
         }
-        if hasUnreplicatedRows(now: now) { summary.alarms.insert(.notReplicated) }
+        if hasUnreplicatedRows(now: now) { summary.alarms.insert(Alarms.actions.rowsNotReplicated(())) }
         let canHandOver = reports.contains { $0 != name && $1.isReady && !$1.isDraining }
         summary.hasWorkToHandOver = supervisors.contains {
             $0.isMoving || canHandOver && $0.sharedKey != nil && !($0.queue.followsLeader && shared.isLeading)

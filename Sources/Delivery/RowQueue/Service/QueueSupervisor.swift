@@ -1,3 +1,5 @@
+import Problems
+
 /// Gives one queue's worker the lease that the node's situation calls for, and moves its local rows when they belong in the
 /// shared log. Confined to the queues' thread. [ADR-0037]
 final class QueueSupervisor {
@@ -25,7 +27,7 @@ final class QueueSupervisor {
     /// By partition.
     private var passedEpochs: [Int: UInt64] = [:]
     /// Why the last sender could not deliver the replicated rows, until the next one has tried.
-    private var outage: QueueAlarm?
+    private var outage: Problem?
     private var sharedPause: (value: Bool?, since: Int64)?
     private var fill = SharedFill()
     private var uncountedSince: Int64?
@@ -141,26 +143,26 @@ final class QueueSupervisor {
     }
 
     /// Those of the node's worker, and of the senders'.
-    func alarms() -> [QueueAlarm] {
+    func alarms() -> [Problem] {
         let known = outage.take()
         guard let reader, reader.isSending, !queue.isRemoved else { return [] }
         let view = queue.view
         let health = reader.health
         let isDivided = view.senders.count > 1
-        let own = QueueAlarm.all(for: health, of: reader.sinkID, on: isDivided ? node : nil)
+        let own = Problem.all(for: health, of: reader.sinkID, on: isDivided ? node : nil)
         let remote = view.senders.flatMap { sender in
-            view.health[sender].map { QueueAlarm.all(for: $0, of: reader.sinkID, on: sender) } ?? []
+            view.health[sender].map { Problem.all(for: $0, of: reader.sinkID, on: sender) } ?? []
         }
         if view.sharedRows ?? 0 > 0 {
             let connection = (sharedKey == nil ? view.remote : health)?.connection ?? .connecting
             outage =
                 connection == .connecting
-                ? known : (sharedKey == nil ? remote : own).first { $0.kind == QueueAlarm.downKind }
+                ? known : (sharedKey == nil ? remote : own).first { $0.id.kind == Alarms.actions.down.kind }
         }
-        return Dictionary(grouping: own + remote + (outage.map { [$0] } ?? []), by: \.kind).map { kind, alarms in
+        return Dictionary(grouping: own + remote + (outage.map { [$0] } ?? []), by: \.id.kind).map { kind, alarms in
             // Each sender counts only its own rows.
-            let messages = isDivided ? Set(alarms.map(\.message)).sorted() : [alarms[0].message]
-            return QueueAlarm(kind: kind, sink: reader.sinkID, message: messages.joined(separator: "; "))
+            let causes = isDivided ? Set(alarms.map(\.cause)).sorted() : [alarms[0].cause]
+            return Problem(kind, ofAction: reader.sinkID, cause: causes.joined(separator: "; "))
         }
     }
 

@@ -1,4 +1,5 @@
 package import Buffers
+package import Problems
 package import Storage
 import Synchronization
 
@@ -14,7 +15,7 @@ package final class RowQueues: @unchecked Sendable {
         var passes = 0
         var summary = QueueCoordinator.Summary()
         var isDraining: @Sendable () -> Bool = { false }
-        var observer: @Sendable (Set<QueueAlarm>) -> Void = { _ in }
+        var observer: @Sendable (Set<Problem>) -> Void = { _ in }
     }
 
     /// Milliseconds.
@@ -70,7 +71,7 @@ package final class RowQueues: @unchecked Sendable {
     }
 
     /// - Parameter observer: gets all active alarms when they change, on the queues' thread.
-    package func observeAlarms(_ observer: @escaping @Sendable (Set<QueueAlarm>) -> Void) {
+    package func observeAlarms(_ observer: @escaping @Sendable (Set<Problem>) -> Void) {
         state.withLock { $0.observer = observer }
     }
 

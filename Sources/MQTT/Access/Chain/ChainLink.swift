@@ -76,7 +76,7 @@ package struct ChainEntryStatus: Sendable {
     package let listener: String?
     package let id: String
     /// Its place in the chain, from 1.
-    let number: Int
+    package let number: Int
     package let counts: DecisionCounts
     package let problem: String?
     package let rowProblem: String?

@@ -1,6 +1,7 @@
 import Access
 import ConfigSchema
 import Control
+import Problems
 
 /// Who can reach a node, and what protects it. Loopback is trusted, unless a proxy forwards clients to it.
 enum AccessChecks {
@@ -32,7 +33,7 @@ enum AccessChecks {
                 next: "Run sluice doctor as the node's user. If that fails too, restore chains.json from a backup.")
         case .closed:
             return Finding(
-                .problem, .listeners, "listener_closed", about: listener.id,
+                .problem, .listeners, Alarms.clients.listenerClosed.name, about: listener.id,
                 "The listener \(listener.id) refuses every client: \(listener.reason.text).", next: requireLogin
             ).explaining(["no_authenticator:\(listener.id)"])
         case .open:

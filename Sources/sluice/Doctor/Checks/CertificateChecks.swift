@@ -1,4 +1,5 @@
 import Control
+import Problems
 
 /// The files of certificates. One file is one finding, however many listeners and connectors use it.
 enum CertificateChecks {
@@ -16,9 +17,9 @@ enum CertificateChecks {
         let renew = "\(certificate.remedy ?? "replace the file"). \(reload)"
         let (severity, code, remedy): (Finding.Severity, String, String) =
             switch certificate.state {
-            case .invalid: (.problem, "certificate_invalid", renew)
-            case .expiring: (.warning, "certificate_expiring", renew)
-            case .invalidRevocationList: (.problem, "revocation_list_invalid", renew)
+            case .invalid: (.problem, Alarms.clients.certificateInvalid.name, renew)
+            case .expiring: (.warning, Alarms.clients.certificateExpiring.name, renew)
+            case .invalidRevocationList: (.problem, Alarms.clients.revocationListInvalid.name, renew)
             case .unknownIssuer: (.warning, "certificate_issuer_unknown", renew)
             case .outdatedAuthority:
                 (

@@ -2,6 +2,7 @@ import Broker
 import Control
 import Membership
 import Mesh
+import Problems
 
 /// Quorum, links, clocks, readiness and versions, as `cluster status` has measured them.
 enum ClusterChecks {
@@ -9,7 +10,7 @@ enum ClusterChecks {
     private static let maxSkew = 2000
     private static let status = "sluice ctl cluster status"
     private static let linkFaults: Set<Fault.Kind> = [.unlinked, .cutOff, .stale, .isolated]
-    private static let ofUnfitNode = ["node_unfit", "node_not_ready", "cluster_advice"]
+    private static let ofUnfitNode = [Alarms.cluster.nodeUnfit.name, "node_not_ready", "cluster_advice"]
 
     static func findings(_ evidence: Evidence) -> [Finding] {
         let quorum = evidence.cluster.flatMap(quorum)
@@ -34,12 +35,13 @@ enum ClusterChecks {
         guard cluster.hasState, cluster.quorum == false else { return nil }
         let (cause, next) = advice(of: cluster) ?? ("", status)
         return Finding(
-            .problem, .nodes, "cluster_no_quorum",
+            .problem, .nodes, Alarms.cluster.noQuorum.name,
             "This node sees no quorum of core nodes, so changes and persistent sessions are refused."
                 + (cause.isEmpty ? "" : " " + cause),
             next: next
         ).explaining([
-            "cluster_advice", "sessions_unavailable", "rows_not_replicated", "rule_state_unavailable",
+            "cluster_advice", Alarms.cluster.sessionsUnavailable.name, Alarms.actions.rowsNotReplicated.name,
+            Alarms.rules.stateUnavailable.name,
             "state_unavailable", "backlog_unknown",
         ])
     }
@@ -62,7 +64,11 @@ enum ClusterChecks {
         return Finding(
             .problem, .links, "link_broken", on: ends.sorted(), "There is no link \(broken.joined(separator: "; ")).",
             next: "Open the cluster ports in both directions, and check cluster.advertise: sluice ctl cluster status"
-        ).explaining(ofUnfitNode + ["node_down", "cluster_no_quorum", "sessions_unavailable", "rows_not_replicated"])
+        ).explaining(
+            ofUnfitNode + [
+                Alarms.cluster.nodeDown.name, Alarms.cluster.noQuorum.name, Alarms.cluster.sessionsUnavailable.name,
+                Alarms.actions.rowsNotReplicated.name,
+            ])
     }
 
     private static func faults(_ member: ClusterSummary.Node, isCutOffExplained: Bool) -> [Finding] {
@@ -72,13 +78,13 @@ enum ClusterChecks {
             if isCutOffExplained, kind.map(linkFaults.contains) == true { continue }
             let (area, code, alarms): (Area, String, [String]) =
                 switch kind {
-                case .diskFailed: (.disk, "storage_failed", [])
-                case .diskFull: (.disk, "disk_full", ["disk_low", "disk_too_small"])
+                case .diskFailed: (.disk, Alarms.storage.failed.name, [])
+                case .diskFull: (.disk, Alarms.storage.diskFull.name, ["disk_low", "disk_too_small"])
                 case .diskStalled: (.disk, "disk_stalled", [])
                 case .stalled: (.nodes, "thread_stalled", [])
                 case .clock: (.clocks, "clock_wrong", ["clock_skew"])
                 case .unlinked, .cutOff, .isolated: (.links, "link_broken", [])
-                case .stale, .lagging, nil: (.nodes, "node_lagging", ["session_log_lagging"])
+                case .stale, .lagging, nil: (.nodes, "node_lagging", [Alarms.cluster.sessionLogLagging.name])
                 }
             let remedy =
                 kind == .clock ? synchronize : "\(kind?.remedy ?? "read its log output"): sluice ctl cluster status"
@@ -89,7 +95,8 @@ enum ClusterChecks {
         if let failure = member.failure ?? member.sessionLog?.failure {
             findings.append(
                 Finding(
-                    .problem, .disk, "storage_failed", on: [member.node], "The node's store has failed: \(failure)",
+                    .problem, .disk, Alarms.storage.failed.name, on: [member.node],
+                    "The node's store has failed: \(failure)",
                     next: "Check its disk and its log output, and then restart it."
                 ).explaining(ofUnfitNode))
         }
@@ -112,7 +119,7 @@ enum ClusterChecks {
         case .serving: return nil
         case .noQuorum:
             return Finding(
-                .problem, .nodes, "sessions_unavailable", on: [node],
+                .problem, .nodes, Alarms.cluster.sessionsUnavailable.name, on: [node],
                 "The session log is unavailable, so persistent sessions and their messages are refused.",
                 next: "Check the core nodes, their disks and their links: \(status)"
             ).explaining(["cluster_advice", "backlog_unknown"])
@@ -131,7 +138,9 @@ enum ClusterChecks {
                 default: advice ?? "Run on that node: \(status)"
                 }
             // A drain closes the listeners, but is not the cause of any trouble in the cluster.
-            let ofCluster = state == .draining ? [] : ["cluster_advice", "cluster_excluded", "cluster_no_quorum"]
+            let ofCluster =
+                state == .draining
+                ? [] : ["cluster_advice", Alarms.cluster.excluded.name, Alarms.cluster.noQuorum.name]
             return Finding(
                 isPlanned ? .warning : .problem, .nodes, "node_not_ready", on: [node],
                 "The node is not ready: \(activity.problems.joined(separator: "; ")).", next: own

@@ -1,4 +1,5 @@
 import Control
+import Problems
 
 /// What the loaders say about the configuration, the access files and the rule files.
 enum DiagnosticChecks {

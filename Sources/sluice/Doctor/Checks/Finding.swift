@@ -1,16 +1,4 @@
-/// What a check is about. The raw values are stable.
-enum Area: String, CaseIterable, Encodable, Sendable {
-    case nodes, configuration, listeners, secrets, certificates, limits, ports, disk, clocks, links, versions
-    case rules, actions, alarms, loss
-
-    var title: String {
-        switch self {
-        case .limits: "file limits"
-        case .loss: "node loss"
-        default: rawValue
-        }
-    }
-}
+import Problems
 
 /// One cause that needs attention, and its remedy.
 struct Finding: Encodable {
@@ -79,14 +67,6 @@ extension String {
 
     /// As one word of a shell command.
     var asShellWord: String { "'" + replacing("'", with: #"'\''"#) + "'" }
-
-    /// The text of an alarm or of advice, split at its last "Next:".
-    var splitAtNextStep: (cause: String, next: String?) {
-        guard let marker = [". Next: ", "\nNext: ", "; next: "].compactMap({ ranges(of: $0).last }).first else {
-            return hasPrefix("Next: ") ? ("", String(dropFirst(6))) : (self, nil)
-        }
-        return (String(self[..<marker.lowerBound]), String(self[marker.upperBound...]))
-    }
 }
 
 extension [String] {

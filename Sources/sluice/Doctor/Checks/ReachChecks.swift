@@ -1,4 +1,5 @@
 import Control
+import Problems
 
 /// The nodes that could not be asked, or only in part.
 enum ReachChecks {
@@ -63,9 +64,11 @@ enum ReachChecks {
             "This node is linked to no other, so they were not checked: \(refusal).",
             next: "Give node.cookie the same value on all nodes, and restart the node whose cookie you change."
         ).preventing(Area.allCases).explaining([
-            "node_down", "node_not_checked", "node_not_ready", "node_unfit", "node_lagging", "link_broken",
-            "cluster_no_quorum", "cluster_advice", "sessions_unavailable", "rows_not_replicated",
-            "rule_state_unavailable", "state_unavailable", "backlog_unknown",
+            Alarms.cluster.nodeDown.name, "node_not_checked", "node_not_ready", Alarms.cluster.nodeUnfit.name,
+            "node_lagging", "link_broken",
+            Alarms.cluster.noQuorum.name, "cluster_advice", Alarms.cluster.sessionsUnavailable.name,
+            Alarms.actions.rowsNotReplicated.name,
+            Alarms.rules.stateUnavailable.name, "state_unavailable", "backlog_unknown",
         ])
     }
 
@@ -73,7 +76,7 @@ enum ReachChecks {
     private static func down(_ member: ClusterSummary.Node, hasQuorum: Bool) -> Finding {
         let remove = " Only if it is permanently lost: sluice ctl cluster force-leave \(member.node.asShellWord)"
         return Finding(
-            .problem, .nodes, "node_down", on: [member.node],
+            .problem, .nodes, Alarms.cluster.nodeDown.name, on: [member.node],
             "\(member.node) is down, frozen or unreachable, so it was not checked.",
             next: "Run sluice doctor on its host, start it, and check that \(member.address) is reachable."
                 + (hasQuorum ? remove : ""))

@@ -1,4 +1,5 @@
 import Control
+import Problems
 
 /// Open files, disk space and ports.
 enum ResourceChecks {
@@ -50,7 +51,8 @@ enum ResourceChecks {
         // As the store decides it.
         if free < min(64 << 20, max(8 << 20, total / 32)) {
             return Finding(
-                .problem, .disk, "disk_full", on: [node], space + ", so messages that must be stored are refused.",
+                .problem, .disk, Alarms.storage.diskFull.name, on: [node],
+                space + ", so messages that must be stored are refused.",
                 next: enlarge)
         }
         if free < min(1 << 30, total / 20) {

@@ -1,5 +1,6 @@
 import Buffers
 import Control
+import Problems
 import RowQueue
 
 /// Repeats the health verdicts of rules, actions and listeners, and the states of sources. [ADR-0046]
@@ -14,7 +15,7 @@ enum VerdictChecks {
 
     static func findings(_ evidence: Evidence) -> [Finding] {
         let entries = evidence.health?.verdicts ?? []
-        let isIncomplete = evidence.alarms.contains { $0.name == RuleDeployment.incompleteAlarm }
+        let isIncomplete = evidence.alarms.contains { $0.id == Alarms.rules.incomplete.id }
         let ignored = isIncomplete ? secondary.union(incomplete) : secondary
         let sources = evidence.activities.flatMap { node, activity in
             activity.sources.compactMap { source($0, on: node) }
@@ -51,7 +52,7 @@ enum VerdictChecks {
             .warning, entry.area, "dead_letters", about: entry.id,
             "\(entry.kind.rawValue.capitalised) \(ShortForm.naming(entry.id)) has \(count.counting("dead letter")).",
             next: "Read them, and replay them once the cause is fixed: sluice ctl dlq show --action \(sink.asShellWord)"
-        ).explaining(["rows_lost:\(entry.id)"])
+        ).explaining(["\(Alarms.actions.rowsLost.name):\(entry.id)"])
     }
 
     private static func source(_ source: SourceRecord, on node: String) -> Finding? {
@@ -59,7 +60,7 @@ enum VerdictChecks {
         switch source.status {
         case "disconnected":
             return Finding(
-                .problem, .actions, "source_disconnected", about: source.id,
+                .problem, .actions, Alarms.rules.sourceDisconnected.name, about: source.id,
                 "The source \(source.id) on \(node) is disconnected" + (source.statusReason.map { ": \($0)" } ?? ""),
                 next: next
             ).explaining(source.rules.map { "source_disconnected:\($0)" })

@@ -1,4 +1,5 @@
 import Control
+import Problems
 
 /// All that `sluice doctor` has observed. The checks read nothing else.
 struct Evidence {

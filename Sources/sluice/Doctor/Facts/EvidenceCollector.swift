@@ -5,6 +5,7 @@ import FoundationEssentials
 import Glibc
 import Management
 import NodeConfig
+import Problems
 
 /// Asks the node on this machine about all members. Where it does not answer, its files stand for it.
 struct EvidenceCollector: Sendable {

@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Problems
 
 /// A report for people.
 struct DoctorText {

@@ -61,9 +61,8 @@ struct SupportBundle {
             ]
         }
         add("alarms", evidence.alarms) {
-            let (kind, subject) = AlarmChecks.parts(of: $0)
-            return [
-                "node": .string($0.node), "kind": .string(kind), "subject": id(subject),
+            [
+                "node": .string($0.node), "kind": .string($0.kind), "subject": id($0.subject),
                 "since": .string($0.activateAt),
             ]
         }

@@ -101,7 +101,7 @@ extension ActionFacts {
         isRunning = true
         isPaused = sink.isPaused
         outage = sink.state.reason
-        problems = Dictionary(sink.problems.map { ($0.kind, $0.message) }) { first, _ in first }
+        problems = Dictionary(sink.problems.map { ($0.kind.name, $0.message) }) { first, _ in first }
         rows = history[.rows(sink: sink.id)]
         overflows = history[.overflows(sink: sink.id)]
         // The last error may quote a row.

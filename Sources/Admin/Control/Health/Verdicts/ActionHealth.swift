@@ -1,3 +1,4 @@
+import Problems
 import RowQueue
 
 /// What one node knows about an action.
@@ -79,7 +80,9 @@ private struct ActionVerdict {
         guard node.isRunning else {
             return Health(
                 .cannotStart, "The action could not start, so its rows fail.",
-                next: "Read the cause in the alarm rules_incomplete: sluice ctl alarms activated --all-nodes")
+                next:
+                    "Read the cause in the alarm \(Alarms.rules.incomplete.name): sluice ctl alarms activated --all-nodes"
+            )
         }
         if let full = fullBuffer(node) { return full }
         if let outage = node.outage {
@@ -87,17 +90,19 @@ private struct ActionVerdict {
                 .deliveriesFailing, "Deliveries are failing: \(outage).",
                 next: "Fix the receiver or the action's settings: \(show)")
         }
-        if let refusals = node.problems["rows_refused"] {
+        let alarms = Alarms.actions
+        if let refusals = node.problems[alarms.rowsRefused.name] {
             return Health(.deliveriesFailing, refusals.asSentence, next: "Read the last refusal: \(show)")
         }
-        let blocking = node.problems.filter { !["rows_lost", "replies_failed", "rows_unaffected"].contains($0.key) }
+        let nonBlocking = [alarms.rowsLost.name, alarms.repliesFailed.name, alarms.rowsUnaffected.name]
+        let blocking = node.problems.filter { !nonBlocking.contains($0.key) }
         if let blocked = blocking.min(by: { $0.key < $1.key }) {
             return Health(.rowsBlocked, blocked.value.asSentence, next: "Check the failing requests: \(show)")
         }
-        if let replies = node.problems["replies_failed"] {
+        if let replies = node.problems[alarms.repliesFailed.name] {
             return Health(.repliesFailing, replies.asSentence, next: "Check the counters of its replies: \(show)")
         }
-        if let unaffected = node.problems["rows_unaffected"] {
+        if let unaffected = node.problems[alarms.rowsUnaffected.name] {
             return Health(.rowsUnaffected, unaffected.asSentence, next: "Compare success and unaffected: \(show)")
         }
         if node.isRetrying {
@@ -131,7 +136,7 @@ private struct ActionVerdict {
 
     private func fullBuffer(_ node: ActionFacts) -> Health? {
         let isDropping = node.overflows.recentFailures > 0 && node.isHalfFull
-        guard isDropping || node.problems["publishers_held"] != nil else { return nil }
+        guard isDropping || node.problems[Alarms.actions.publishersHeld.name] != nil else { return nil }
         return Health(
             .bufferFull,
             "The buffer is full, so " + (isDropping ? "rows are dropped" : "publishers are paused")
