@@ -180,8 +180,8 @@ let mqtt = [
     module(
         "MQTT/Listeners",
         [
-            "Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CLinux", "CSSL", log, nioCore,
-            nioHTTP, .product(name: "NIOEmbedded", package: "swift-nio"),
+            "Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CLinux", log, nioCore, nioHTTP,
+            .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
     module(
         "MQTT/Access",

@@ -1,5 +1,41 @@
-/// Hexadecimal digits of a whole word at once.
+/// Writes and reads hexadecimal digits.
 public enum HexText {
+    /// - Parameter nibble: 0 to 15.
+    @inlinable @inline(__always)
+    public static func upperDigit(_ nibble: UInt8) -> UInt8 { nibble < 10 ? 0x30 + nibble : 0x37 + nibble }
+
+    private static func lowerDigit(_ nibble: UInt8) -> UInt8 { nibble < 10 ? 0x30 + nibble : 0x57 + nibble }
+
+    /// The value of a digit of either case.
+    @inlinable @inline(__always)
+    public static func value(of digit: UInt8) -> UInt8? {
+        switch digit {
+        case 0x30...0x39: digit &- 0x30
+        case 0x41...0x46: digit &- 0x37
+        case 0x61...0x66: digit &- 0x57
+        default: nil
+        }
+    }
+
+    /// Two lower-case digits for each byte.
+    package static func append(_ bytes: Bytes, to output: OutputBuffer) {
+        for byte in bytes {
+            output.append(lowerDigit(byte >> 4))
+            output.append(lowerDigit(byte & 15))
+        }
+    }
+
+    /// Nil for anything but pairs of digits.
+    package static func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
+        var digits = text.makeIterator()
+        var bytes: [UInt8] = []
+        while let first = digits.next() {
+            guard let high = value(of: first), let low = digits.next().flatMap(value(of:)) else { return nil }
+            bytes.append(high << 4 | low)
+        }
+        return bytes
+    }
+
     /// Stores the sixteen upper-case digits of a word.
     @inlinable @inline(__always)
     public static func store(_ word: UInt64, at target: UnsafeMutableRawPointer) {
@@ -17,5 +53,14 @@ public enum HexText {
         word = (word | word << 4) & 0x0F0F_0F0F_0F0F_0F0F
         let letters = ((word &+ 0x0606_0606_0606_0606) >> 4) & 0x0101_0101_0101_0101
         return word &+ 0x3030_3030_3030_3030 &+ letters &* 7
+    }
+}
+
+extension [UInt8] {
+    /// In lower case.
+    package var hexadecimal: String {
+        let output = OutputBuffer()
+        withUnsafeBytes { HexText.append($0, to: output) }
+        return output.description
     }
 }

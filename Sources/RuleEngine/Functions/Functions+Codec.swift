@@ -13,7 +13,7 @@ extension FunctionTable {
                 let bytes = try arguments.text(0, of: "base64_encode")
                 let scratch = context.arena.scratch
                 scratch.removeAll()
-                ByteEncodings.appendBase64(bytes, to: scratch)
+                Base64.append(bytes, to: scratch)
                 return try context.arena.string(copying: scratch.bytes)
             }),
         FunctionEntry(
@@ -24,7 +24,7 @@ extension FunctionTable {
                 let text = try arguments.text(0, of: "base64_decode")
                 let scratch = context.arena.scratch
                 scratch.removeAll()
-                guard Base64Decoding.append(text, to: scratch) else {
+                guard Base64.appendDecoded(text, to: scratch) else {
                     throw .badArgument(function: "base64_decode", reason: "the text is not valid padded base64")
                 }
                 return try context.arena.string(copying: scratch.bytes)

@@ -190,8 +190,8 @@ extension Conversions {
         let bytes = value.bytes
         if value.isText {
             for index in 0..<bytes.count {
-                result[prefix.count + index * 2] = upperHexDigit(bytes[index] >> 4)
-                result[prefix.count + index * 2 + 1] = upperHexDigit(bytes[index] & 15)
+                result[prefix.count + index * 2] = HexText.upperDigit(bytes[index] >> 4)
+                result[prefix.count + index * 2 + 1] = HexText.upperDigit(bytes[index] & 15)
             }
             return .string(Bytes(result))
         }
@@ -201,7 +201,7 @@ extension Conversions {
             let start = digit * 4 - missing
             var nibble: UInt8 = 0
             for bit in max(0, start)..<(start + 4) { nibble = nibble << 1 | (bytes[bit / 8] >> UInt8(7 - bit % 8)) & 1 }
-            result[prefix.count + digit] = upperHexDigit(nibble)
+            result[prefix.count + digit] = HexText.upperDigit(nibble)
         }
         return .string(Bytes(result))
     }
@@ -219,7 +219,7 @@ extension Conversions {
         var position = digits.count & 1
         var byte: UInt8 = 0
         for digit in digits {
-            guard let nibble = hexDigitValue(digit) else {
+            guard let nibble = HexText.value(of: digit) else {
                 throw .badArgument(function: "hexstr2bin", reason: "the text is not hexadecimal")
             }
             byte = byte << 4 | nibble
@@ -230,15 +230,5 @@ extension Conversions {
             position += 1
         }
         return .string(Bytes(result))
-    }
-}
-
-/// The value of a hexadecimal digit of either case.
-func hexDigitValue(_ digit: UInt8) -> UInt8? {
-    switch digit {
-    case 0x30...0x39: digit - 0x30
-    case 0x41...0x46: digit - 0x37
-    case 0x61...0x66: digit - 0x57
-    default: nil
     }
 }

@@ -56,8 +56,8 @@ extension FunctionTable {
         let encoding = arguments.count > first + 2 ? try arguments.text(first + 2, of: function) : nil
         arena.scratch.removeAll()
         switch encoding.map({ String(decoding: $0, as: UTF8.self) }) {
-        case nil, "hex": code.withUnsafeBytes { ByteEncodings.appendHex($0, to: arena.scratch) }
-        case "base64": code.withUnsafeBytes { ByteEncodings.appendBase64($0, to: arena.scratch) }
+        case nil, "hex": code.withUnsafeBytes { HexText.append($0, to: arena.scratch) }
+        case "base64": code.withUnsafeBytes { Base64.append($0, to: arena.scratch) }
         case "binary": code.withUnsafeBytes { arena.scratch.append($0) }
         default: throw .badArgument(function: function, reason: "the encoding must be hex, base64 or binary")
         }

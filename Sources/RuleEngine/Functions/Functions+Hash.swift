@@ -41,7 +41,7 @@ extension FunctionTable {
     ) throws(EvaluationError) -> Value {
         let digest = try algorithm.digest(of: bytes, function: function)
         arena.scratch.removeAll()
-        digest.withUnsafeBytes { ByteEncodings.appendHex($0, to: arena.scratch) }
+        digest.withUnsafeBytes { HexText.append($0, to: arena.scratch) }
         return try arena.string(copying: arena.scratch.bytes)
     }
 }

@@ -24,7 +24,7 @@ extension FunctionTable {
                     if name.isText { draft.set("name", name) }
                     guard metric["bytes_value"].isText else { return draft.object }
                     arena.scratch.removeAll()
-                    ByteEncodings.appendBase64(metric["bytes_value"].bytes, to: arena.scratch)
+                    Base64.append(metric["bytes_value"].bytes, to: arena.scratch)
                     draft.set("bytes_value", try arena.string(copying: arena.scratch.bytes))
                     return draft.object
                 }
@@ -51,7 +51,7 @@ extension FunctionTable {
                     // A metric with `value` is from a declared topic, where bytes are not in base64.
                     guard metric["bytes_value"].isText, metric["value"].isUndefined else { return metric.object }
                     arena.scratch.removeAll()
-                    guard Base64Decoding.append(metric["bytes_value"].bytes, to: arena.scratch) else {
+                    guard Base64.appendDecoded(metric["bytes_value"].bytes, to: arena.scratch) else {
                         throw .badArgument(function: "spb_encode", reason: "a bytes_value is not valid padded base64")
                     }
                     let bytes = try arena.string(copying: arena.scratch.bytes)

@@ -107,7 +107,7 @@ extension TextChange {
     private static func hexadecimal(_ text: Bytes, _ position: inout Int) throws(EvaluationError) -> UInt32 {
         let start = position
         var code: UInt32 = 0
-        while position < text.count, let digit = hexDigitValue(text[position]) {
+        while position < text.count, let digit = HexText.value(of: text[position]) {
             code = min(code << 4 | UInt32(digit), 0x11_0000)
             position += 1
         }

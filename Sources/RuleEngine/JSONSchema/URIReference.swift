@@ -1,3 +1,5 @@
+import Buffers
+
 /// The URI references of `$id` and `$ref`. A base may be a relative path, as those of a schema's files are. [RFC 3986]
 struct URIReference {
     /// All before the fragment.
@@ -58,17 +60,6 @@ struct URIReference {
     }
 
     private static func decoded(_ text: some Sequence<UInt8>) -> String {
-        var rest = Array(text)[...]
-        var bytes: [UInt8] = []
-        while let byte = rest.popFirst() {
-            let digits = String(decoding: rest.prefix(byte == UInt8(ascii: "%") ? 2 : 0), as: UTF8.self)
-            if digits.count == 2, digits.allSatisfy(\.isHexDigit), let escaped = UInt8(digits, radix: 16) {
-                bytes.append(escaped)
-                rest = rest.dropFirst(2)
-            } else {
-                bytes.append(byte)
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        String(decoding: PercentEncoding.decodeLeniently(text), as: UTF8.self)
     }
 }

@@ -36,9 +36,9 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
         let output = arena.scratch
         output.removeAll()
         if self == .hex {
-            ByteEncodings.appendHex(payload.bytes, to: output)
+            HexText.append(payload.bytes, to: output)
         } else {
-            ByteEncodings.appendBase64(payload.bytes, to: output)
+            Base64.append(payload.bytes, to: output)
         }
         return (try arena.string(copying: output.bytes), self == .hex ? "hex" : "base64")
     }

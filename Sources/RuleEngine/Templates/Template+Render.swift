@@ -151,9 +151,9 @@ extension Rendering {
         switch filter {
         case .text: output.append(text)
         case .json: JSON.appendString(text, to: output)
-        case .url: ByteEncodings.appendPercentEncoded(text, to: output, keeping: ByteEncodings.isUnreserved)
-        case .base64: ByteEncodings.appendBase64(text, to: output)
-        case .hex: ByteEncodings.appendHex(text, to: output)
+        case .url: PercentEncoding.append(text, to: output)
+        case .base64: Base64.append(text, to: output)
+        case .hex: HexText.append(text, to: output)
         }
     }
 }

@@ -87,11 +87,11 @@ extension TemplateEscaping {
         case .none: output.append(copy)
         case .jsonString: JSON.appendEscaped(copy, to: output)
         case .percent:
-            ByteEncodings.appendPercentEncoded(copy, to: output, keeping: ByteEncodings.isUnreserved)
+            PercentEncoding.append(copy, to: output)
         case .fileName:
             if copy.first == UInt8(ascii: ".") { output.append("%2E") }
             let rest = Bytes(rebasing: copy[(copy.first == UInt8(ascii: ".") ? 1 : 0)...])
-            ByteEncodings.appendPercentEncoded(rest, to: output, keeping: ByteEncodings.isUnreserved)
+            PercentEncoding.append(rest, to: output)
         }
     }
 
@@ -99,8 +99,8 @@ extension TemplateEscaping {
         switch self {
         case .none: false
         case .jsonString: text.contains { $0 < 0x20 || $0 >= 0x80 || $0 == 0x22 || $0 == 0x5C }
-        case .percent: !text.allSatisfy(ByteEncodings.isUnreserved)
-        case .fileName: text.first == UInt8(ascii: ".") || !text.allSatisfy(ByteEncodings.isUnreserved)
+        case .percent: !text.allSatisfy(PercentEncoding.isUnreserved)
+        case .fileName: text.first == UInt8(ascii: ".") || !text.allSatisfy(PercentEncoding.isUnreserved)
         }
     }
 }

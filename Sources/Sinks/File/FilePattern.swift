@@ -109,19 +109,12 @@ extension FilePattern {
             if byte == UInt8(ascii: "%") {
                 guard rest.count >= 2, rest.prefix(2).allSatisfy("0123456789ABCDEF".utf8.contains) else { break }
                 rest.removeFirst(2)
-            } else if !isUnreserved(byte) {
+            } else if !PercentEncoding.isUnreserved(byte) {
                 break
             }
             ends.append(rest.startIndex)
         }
         return ends
-    }
-
-    private static func isUnreserved(_ byte: UInt8) -> Bool {
-        switch byte {
-        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true
-        default: "-._~".utf8.contains(byte)
-        }
     }
 
     private static func dateEnd(_ field: UInt8, in text: ArraySlice<UInt8>) -> Int? {

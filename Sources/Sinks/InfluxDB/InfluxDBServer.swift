@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import Dispatcher
 import HTTPClient
@@ -35,7 +36,7 @@ struct InfluxDBServer: Sendable {
         let login = "\(values[Fields.username] ?? ""):\(secret?.revealed ?? "")"
         authorization =
             switch api {
-            case .v1: login == ":" ? nil : ("Basic", SecretString(ByteEncodings.base64(Array(login.utf8))))
+            case .v1: login == ":" ? nil : ("Basic", SecretString(Base64.encode(Array(login.utf8))))
             case .v2: secret.map { ("Token", $0) }
             }
     }
@@ -49,7 +50,7 @@ struct InfluxDBServer: Sendable {
     }
 
     private static func route(_ api: Fields.API, name: (Field<String?>) -> String) -> String {
-        func encoded(_ field: Field<String?>) -> String { ByteEncodings.percentEncoded(name(field)) }
+        func encoded(_ field: Field<String?>) -> String { PercentEncoding.encode(name(field)) }
         return switch api {
         case .v1: "/write?db=\(encoded(Fields.database))"
         case .v2: "/api/v2/write?org=\(encoded(Fields.org))&bucket=\(encoded(Fields.bucket))"

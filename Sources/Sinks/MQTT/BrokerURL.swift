@@ -1,7 +1,6 @@
 import Buffers
 import ConfigSchema
 import MQTTClient
-import RuleEngine
 
 /// The connector's `server`.
 struct BrokerURL: Sendable {
@@ -40,21 +39,8 @@ extension Endpoint.Proxy {
         guard let parts = url.wholeMatch(of: #/(?i)http://(?:([^/?#:]*)(?::([^/?#]*))?@)?([^/?#@]+)/?/#),
             let address = ServerAddress(String(parts.3), defaultPort: 1080)
         else { return nil }
-        let login = parts.1.map { Self.percentDecoded("\($0):\(parts.2 ?? "")") }
+        let login = parts.1.map { PercentEncoding.decodeLeniently("\($0):\(parts.2 ?? "")".utf8) }
         self.init(
-            host: address.host, port: address.port, authorization: login.map { "Basic " + ByteEncodings.base64($0) })
-    }
-
-    /// A percent sign without two hexadecimal digits stands for itself.
-    private static func percentDecoded(_ text: String) -> [UInt8] {
-        let parts = text.split(separator: "%", omittingEmptySubsequences: false)
-        return parts.dropFirst().reduce(into: Array(parts[0].utf8)) { bytes, part in
-            let digits = part.prefix(2)
-            if digits.count == 2, digits.allSatisfy(\.isHexDigit), let byte = UInt8(digits, radix: 16) {
-                bytes += [byte] + part.dropFirst(2).utf8
-            } else {
-                bytes += "%\(part)".utf8
-            }
-        }
+            host: address.host, port: address.port, authorization: login.map { "Basic " + Base64.encode($0) })
     }
 }

@@ -46,10 +46,10 @@ final class OAuth2Tokens {
         let (id, secret) = (oauth.clientID, oauth.clientSecret.revealed)
         switch oauth.credentialsPlace {
         case .header:
-            options.basicCredentials = (ByteEncodings.percentEncoded(id), ByteEncodings.percentEncoded(secret))
+            options.basicCredentials = (PercentEncoding.encode(id), PercentEncoding.encode(secret))
         case .body: fields += [("client_id", id), ("client_secret", secret)]
         }
-        let pairs = fields.compactMap { name, value in value.map { "\(name)=\(ByteEncodings.percentEncoded($0))" } }
+        let pairs = fields.compactMap { name, value in value.map { "\(name)=\(PercentEncoding.encode($0))" } }
         form.append(pairs.joined(separator: "&"))
         do { transfer = try HTTPTransfer(connector, options) } catch { throw SinkFailure("out of memory") }
         transfer.url.append(address.url)

@@ -1,5 +1,4 @@
 import Buffers
-import RuleEngine
 
 /// Adds the parameters that are computed for each request to its URL.
 enum URLQuery {
@@ -7,7 +6,7 @@ enum URLQuery {
     /// - Parameter url: without a fragment.
     static func set(_ name: String, to value: String, in url: OutputBuffer) {
         let start = url.bytes.firstIndex(of: UInt8(ascii: "?")) ?? url.count
-        let name = ByteEncodings.percentEncoded(name)
+        let name = PercentEncoding.encode(name)
         let others = url.bytes[start...].dropFirst().split(separator: UInt8(ascii: "&")).map(Array.init).filter {
             !$0.prefix { $0 != UInt8(ascii: "=") }.elementsEqual(name.utf8)
         }
@@ -17,6 +16,6 @@ enum URLQuery {
             url.append(parameter)
             url.append(UInt8(ascii: "&"))
         }
-        url.append(name + "=" + ByteEncodings.percentEncoded(value))
+        url.append(name + "=" + PercentEncoding.encode(value))
     }
 }

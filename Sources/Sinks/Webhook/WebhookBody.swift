@@ -61,7 +61,7 @@ enum WebhookBody: Sendable {
         let start = output.count
         func append(_ name: Bytes, _ value: Value) throws(EvaluationError) {
             if output.count > start { output.append(UInt8(ascii: "&")) }
-            ByteEncodings.appendPercentEncoded(name, to: output, keeping: ByteEncodings.isUnreserved)
+            PercentEncoding.append(name, to: output)
             output.append(UInt8(ascii: "="))
             var text = value.bytes
             if !value.isText, value.kind != .null {
@@ -70,7 +70,7 @@ enum WebhookBody: Sendable {
                 text = try arena.string(copying: Bytes(rebasing: output.bytes[mark...])).bytes
                 output.truncate(to: mark)
             }
-            ByteEncodings.appendPercentEncoded(text, to: output, keeping: ByteEncodings.isUnreserved)
+            PercentEncoding.append(text, to: output)
         }
         guard object.kind == .object else { return }
         for member in object.members {

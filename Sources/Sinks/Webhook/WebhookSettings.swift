@@ -142,16 +142,16 @@ package struct WebhookSettings: Sendable {
         switch authentication {
         case .none: break
         case .basic(let username, let password):
-            secrets += [password.revealed, ByteEncodings.base64(Array("\(username):\(password.revealed)".utf8))]
+            secrets += [password.revealed, Base64.encode(Array("\(username):\(password.revealed)".utf8))]
         case .bearer(let token): secrets.append(token.revealed)
         case .oauth2(let oauth):
-            let pair = [oauth.clientID, oauth.clientSecret.revealed].map(ByteEncodings.percentEncoded)
-            secrets += [oauth.clientSecret.revealed, ByteEncodings.base64(Array(pair.joined(separator: ":").utf8))]
+            let pair = [oauth.clientID, oauth.clientSecret.revealed].map(PercentEncoding.encode(_:))
+            secrets += [oauth.clientSecret.revealed, Base64.encode(Array(pair.joined(separator: ":").utf8))]
         }
         let escaped = secrets.map {
             $0.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
         }
-        return secrets + escaped + secrets.map(ByteEncodings.percentEncoded)
+        return secrets + escaped + secrets.map(PercentEncoding.encode(_:))
             + secrets.map { $0.replacing("/", with: "\\/") }
     }
 

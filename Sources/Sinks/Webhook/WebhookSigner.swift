@@ -36,7 +36,7 @@ package struct WebhookSigner: Sendable {
                 // Receivers' libraries accept a key without its padding.
                 let text = key.dropFirst(6)
                 guard
-                    let decoded = ByteEncodings.decodeBase64(
+                    let decoded = Base64.decode(
                         text + repeatElement(0x3D, count: (4 - text.count % 4) % 4))
                 else { throw SinkFailure("a signing secret starts with whsec_ but the rest is not base64") }
                 key = decoded
@@ -48,7 +48,7 @@ package struct WebhookSigner: Sendable {
 
     /// Whether a secret without the prefix is base64 of a key's usual length.
     static func looksEncoded(_ secret: String) -> Bool {
-        secret.utf8.count >= 20 && ByteEncodings.decodeBase64(Array(secret.utf8)) != nil
+        secret.utf8.count >= 20 && Base64.decode(Array(secret.utf8)) != nil
     }
 
     /// Adds the headers of `standard` or `github`. A configured header of the same name wins, and is what gets signed.
@@ -60,7 +60,7 @@ package struct WebhookSigner: Sendable {
             headers.appendMissing("X-Hub-Signature-256") { output in
                 output.append("sha256=")
                 HashFunction.sha256.hmac(Array(body), key: keys[0]).withUnsafeBytes {
-                    ByteEncodings.appendHex($0, to: output)
+                    HexText.append($0, to: output)
                 }
             }
         case .standard:
@@ -68,7 +68,7 @@ package struct WebhookSigner: Sendable {
             headers.appendMissing("webhook-timestamp") { $0.append(decimal: seconds) }
             let parts = [headers.value(of: "webhook-id"), headers.value(of: "webhook-timestamp"), body]
             let message = Array(parts.map { Array($0 ?? Bytes(start: nil, count: 0)) }.joined(separator: ".".utf8))
-            let signatures = keys.map { "v1," + ByteEncodings.base64(HashFunction.sha256.hmac(message, key: $0)) }
+            let signatures = keys.map { "v1," + Base64.encode(HashFunction.sha256.hmac(message, key: $0)) }
             headers.appendMissing("webhook-signature") { $0.append(signatures.joined(separator: " ")) }
         }
     }
@@ -77,7 +77,7 @@ package struct WebhookSigner: Sendable {
     /// - Returns: the signature.
     func sign(url: OutputBuffer, milliseconds: Int) -> String {
         let message = Array("\(milliseconds)\n\(secret.revealed)".utf8)
-        let signature = ByteEncodings.base64(HashFunction.sha256.hmac(message, key: keys[0]))
+        let signature = Base64.encode(HashFunction.sha256.hmac(message, key: keys[0]))
         URLQuery.set("timestamp", to: String(milliseconds), in: url)
         URLQuery.set("sign", to: signature, in: url)
         return signature
@@ -88,7 +88,7 @@ package struct WebhookSigner: Sendable {
     /// - Throws: if the body is not a JSON object.
     func sign(_ body: Bytes, seconds: Int, into output: OutputBuffer) throws(SinkFailure) -> String {
         let key = SecretKey(Array("\(seconds)\n\(secret.revealed)".utf8))
-        let signature = ByteEncodings.base64(HashFunction.sha256.hmac([], key: key))
+        let signature = Base64.encode(HashFunction.sha256.hmac([], key: key))
         let arena = Arena()
         defer { withExtendedLifetime(arena) {} }
         output.removeAll()

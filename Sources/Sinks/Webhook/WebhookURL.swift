@@ -94,7 +94,7 @@ struct WebhookURL: Sendable {
         let output = OutputBuffer()
         Array(path.utf8).withUnsafeBytes { bytes in
             func appendLiteral(_ range: Range<Int>) {
-                ByteEncodings.appendPercentEncoded(Bytes(rebasing: bytes[range]), to: output) {
+                PercentEncoding.append(Bytes(rebasing: bytes[range]), to: output) {
                     $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#")
                 }
             }

@@ -21,7 +21,7 @@ import Testing
 
     private func encoded(_ value: Value, _ codec: any PayloadCodec) -> String {
         let digits = OutputBuffer()
-        do { ByteEncodings.appendHex(try codec.encoded(value, in: bench.arena).bytes, to: digits) } catch {
+        do { HexText.append(try codec.encoded(value, in: bench.arena).bytes, to: digits) } catch {
             return PayloadFault(error).description
         }
         return digits.description

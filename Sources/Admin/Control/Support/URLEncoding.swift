@@ -1,5 +1,4 @@
 import Buffers
-import RuleEngine
 
 /// Percent-encodes the bytes that a part of a URL cannot contain. [RFC 3986 §3.3, §3.4]
 package enum URLEncoding {
@@ -17,8 +16,8 @@ package enum URLEncoding {
     private static func encoded(_ text: Substring.UTF8View, keeping punctuation: String) -> String {
         let output = OutputBuffer()
         Array(text).withUnsafeBytes { bytes in
-            ByteEncodings.appendPercentEncoded(bytes, to: output) {
-                ByteEncodings.isUnreserved($0) || punctuation.utf8.contains($0)
+            PercentEncoding.append(bytes, to: output) {
+                PercentEncoding.isUnreserved($0) || punctuation.utf8.contains($0)
             }
         }
         return output.description

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 import EMQXSyntax
 import Membership

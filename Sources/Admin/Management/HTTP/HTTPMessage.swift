@@ -1,3 +1,4 @@
+import Buffers
 import HTTPTypes
 
 /// A request without its body.
@@ -18,12 +19,14 @@ struct RequestHead: Sendable {
         let target = Array((request.path ?? "/").utf8).split(
             separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
         let segments = target[0].split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).dropFirst()
-        path = segments.compactMap { Self.decoded($0) }
+        path = segments.compactMap { PercentEncoding.decode($0) }
         let pairs = target.dropFirst().flatMap { $0.split(separator: UInt8(ascii: "&")) }
         query = pairs.compactMap { pair in
             let parts = pair.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
                 .split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-            guard let name = Self.decoded(parts[0]), let value = Self.decoded(parts.count > 1 ? parts[1] : []) else {
+            guard let name = PercentEncoding.decode(parts[0]),
+                let value = PercentEncoding.decode(parts.count > 1 ? parts[1] : [])
+            else {
                 return nil
             }
             return (name, value)
@@ -35,21 +38,6 @@ struct RequestHead: Sendable {
         acceptEncoding = request.headerFields[.acceptEncoding]
         ifNoneMatch = request.headerFields[.ifNoneMatch]
         self.peer = peer
-    }
-
-    private static func decoded(_ bytes: ArraySlice<UInt8>) -> String? {
-        var (rest, result) = (bytes, [UInt8]())
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                result.append(byte)
-                continue
-            }
-            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { return nil }
-            result.append(UInt8(digits[0] << 4 | digits[1]))
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: result, as: UTF8.self)
     }
 }
 

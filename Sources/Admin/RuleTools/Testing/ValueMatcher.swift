@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import RuleEngine
 import RuleFiles
@@ -17,7 +18,7 @@ struct ValueMatcher {
         }
         if case .string(let bytes) = actual, let encoding = ByteText.encoding(of: wanted) {
             if ByteText.bytes(wanted.entries?.first?.value.text ?? "", encoding: encoding) == bytes { return nil }
-            let shown = encoding == "hex" ? ByteText.hexDigits(bytes) : ByteEncodings.base64(bytes)
+            let shown = encoding == "hex" ? bytes.hexadecimal : Base64.encode(bytes)
             return (wanted, "\(path) is \(Self.cut(shown)) in \(encoding), expected \(Self.cut(wanted.json))")
         }
         switch wanted.content {

@@ -28,7 +28,7 @@ package enum EventExample {
     }
 
     private static func written(_ payload: [UInt8], as format: WrittenPayload?) -> JSONValue {
-        let bytes: JSONValue = ["hex": .string(ByteText.hexDigits(payload))]
+        let bytes: JSONValue = ["hex": .string(payload.hexadecimal)]
         guard let format else { return String(validating: payload, as: UTF8.self).map(JSONValue.string) ?? bytes }
         guard let value = try? format.value(of: payload), case .object = value else { return bytes }
         return json(value) ?? bytes

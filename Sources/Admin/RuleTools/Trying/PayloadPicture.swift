@@ -1,3 +1,4 @@
+import Buffers
 import RuleFiles
 
 /// Shows a place in a payload, which may be any bytes.
@@ -19,7 +20,7 @@ enum PayloadPicture {
         let start = max(0, offset - 16)
         let end = min(payload.count, offset + 8)
         let head = start > 0 ? "… " : ""
-        let shown = payload[start..<end].map { ByteText.hexDigits([$0]) }.joined(separator: " ")
+        let shown = payload[start..<end].map { [$0].hexadecimal }.joined(separator: " ")
         let indent = String(repeating: " ", count: (offset - start) * 3 + head.count)
         return "  \(head)\(shown)\(end < payload.count ? " …" : "")\n  \(indent)^\n"
     }

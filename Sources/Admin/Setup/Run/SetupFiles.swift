@@ -1,5 +1,6 @@
 import Access
 import AccessBackends
+import Buffers
 import ConfigSchema
 import Cryptography
 import FoundationEssentials

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 import FoundationEssentials
 import Glibc

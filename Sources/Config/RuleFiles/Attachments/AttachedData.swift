@@ -56,7 +56,7 @@ package enum AttachedData {
         guard let packed = ZlibStream.compressed(bytes, as: .zlib) else { return failure("zlib failed") }
         let head = "size: \(bytes.count), hash: \"\(fingerprint(of: bytes))\""
         return stride(from: 0, to: packed.count, by: partBytes).enumerated().map { index, start in
-            let data = ByteEncodings.base64(Array(packed[start..<min(start + partBytes, packed.count)]))
+            let data = Base64.encode(Array(packed[start..<min(start + partBytes, packed.count)]))
             return part(index + 1, "\(head), data: \"\(data)\"")
         }
     }
@@ -72,7 +72,7 @@ package enum AttachedData {
         if let reason = parts.first?["error"]?.text { throw TextFailure(line: 0, reason) }
         func number(_ node: YAMLNode?) -> Int { node?.text.flatMap { Int($0) } ?? 0 }
         let packed = parts.sorted { number($0["part"]) < number($1["part"]) }
-            .flatMap { ByteEncodings.decodeBase64(($0["data"]?.text ?? "").utf8) ?? [] }
+            .flatMap { Base64.decode(($0["data"]?.text ?? "").utf8) ?? [] }
         let limit = min(max(1, number(parts.first?["size"])), FileReading.standardLimit)
         guard let contents = ZlibStream.expanded(packed, from: .zlib, limit: limit),
             fingerprint(of: contents) == fingerprint(parts)

@@ -18,8 +18,4 @@ package enum ByteText {
         let isValid = Array(text.utf8).withUnsafeBytes { WrittenBytes.decode($0, isHex: encoding == "hex", to: output) }
         return isValid ? Array(output.bytes) : nil
     }
-
-    package static func hexDigits(_ bytes: [UInt8]) -> String {
-        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-    }
 }

@@ -1,5 +1,5 @@
+import Buffers
 import Glibc
-import RuleEngine
 
 /// The two kinds of files in an archive.
 package enum ArchiveSeries: String, Sendable, Codable, CaseIterable {
@@ -92,7 +92,7 @@ package struct ArchiveFileName: Sendable, Hashable, Comparable, Codable, CustomS
     // MARK: Path components
 
     package static func encoded(_ name: String) -> String {
-        let text = ByteEncodings.percentEncoded(name)
+        let text = PercentEncoding.encode(name)
         return text.hasPrefix(".") ? "%2E" + text.dropFirst() : text
     }
 

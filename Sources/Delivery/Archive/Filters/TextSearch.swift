@@ -36,7 +36,7 @@ struct TextSearch {
         guard row.payloadEncoding.equals("base64") else {
             return isPart(ofEscaped: row.payload) || isPart(ofUnescaped: row.payload)
         }
-        return ByteEncodings.decodeBase64(row.payload)?.withUnsafeBytes { Self.find(plain, in: $0, from: 0) } != nil
+        return Base64.decode(row.payload)?.withUnsafeBytes { Self.find(plain, in: $0, from: 0) } != nil
     }
 
     /// Field names, enum values and numbers are not text in a binary format. A malformed payload has only its bytes.

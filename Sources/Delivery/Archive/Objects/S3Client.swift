@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 import RuleEngine
 
@@ -104,7 +105,7 @@ package final class S3Client: ObjectStorage {
     /// A bucket with Object Lock demands `Content-MD5`.
     private static func headers(of content: ObjectContent) -> [String] {
         [
-            "Content-MD5: \(ByteEncodings.base64(content.md5))", "Content-Type: application/zstd",
+            "Content-MD5: \(Base64.encode(content.md5))", "Content-Type: application/zstd",
             "\(S3Connection.hashHeader): \(content.sha256)",
         ]
     }

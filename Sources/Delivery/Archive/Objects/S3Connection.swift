@@ -1,7 +1,6 @@
 import Buffers
 import Cryptography
 import HTTPClient
-import RuleEngine
 
 /// Sends single requests to a bucket, signed by libcurl. Each call blocks. Confined to one thread.
 ///
@@ -51,7 +50,7 @@ final class S3Connection {
 
     func list(_ parameters: [String: String]) throws(S3Failure) -> S3XML {
         let query = parameters.merging(["list-type": "2"]) { $1 }.sorted { $0.key < $1.key }
-            .map { "\($0.key)=\(ByteEncodings.percentEncoded($0.value))" }.joined(separator: "&")
+            .map { "\($0.key)=\(PercentEncoding.encode($0.value))" }.joined(separator: "&")
         let xml = S3XML(try send("/?" + query, [], bytes: Self.maxListBytes).body[...])
         guard xml.closes("ListBucketResult") else {
             throw S3Failure(.transient, "the server's response is not a whole list of objects")
@@ -61,7 +60,7 @@ final class S3Connection {
 
     private func path(_ key: String) -> String {
         key.split(separator: "/", omittingEmptySubsequences: false)
-            .map { "/" + ByteEncodings.percentEncoded(String($0)) }.joined()
+            .map { "/" + PercentEncoding.encode(String($0)) }.joined()
     }
 
     /// - Parameter bytes: the most that it sends or receives.

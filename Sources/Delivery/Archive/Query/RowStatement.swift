@@ -52,7 +52,7 @@ final class RowStatement {
         }
 
         private static func binary(_ row: ArchiveRow, _ arena: Arena) throws(EvaluationError) -> Value {
-            guard let bytes = ByteEncodings.decodeBase64(row.payload) else {
+            guard let bytes = Base64.decode(row.payload) else {
                 throw .badArgument(function: "payload", reason: "it is not base64")
             }
             return try StoredValue.string(bytes).value(in: arena)

@@ -69,8 +69,8 @@ enum DecodedLayers {
     }
 
     private static func hexByte(_ text: UnsafeMutableRawBufferPointer, at offset: Int) -> UInt8? {
-        guard offset + 1 < text.count, let high = JSONEscapes.hexDigit(text[offset]),
-            let low = JSONEscapes.hexDigit(text[offset + 1])
+        guard offset + 1 < text.count, let high = HexText.value(of: text[offset]),
+            let low = HexText.value(of: text[offset + 1])
         else { return nil }
         return high << 4 | low
     }

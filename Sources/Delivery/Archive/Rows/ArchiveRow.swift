@@ -66,7 +66,7 @@ package struct ArchiveRow {
 
     /// Nil if its Base64 is damaged.
     package var originalPayload: [UInt8]? {
-        if payloadEncoding.equals("base64") { return ByteEncodings.decodeBase64(payload) }
+        if payloadEncoding.equals("base64") { return Base64.decode(payload) }
         return OutputBuffer.encode { JSONEscapes.appendUnescaped(payload, to: $0) }
     }
 

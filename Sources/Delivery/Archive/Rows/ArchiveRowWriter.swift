@@ -148,7 +148,7 @@ package struct ArchiveRowWriter {
         let correlation = properties.member(Value.string("Correlation-Data").bytes).bytes
         guard !PayloadEncoding.isUTF8(correlation) else { return }
         output.append(#","correlation_data_base64":""# as StaticString)
-        ByteEncodings.appendBase64(correlation, to: output)
+        Base64.append(correlation, to: output)
         output.append(UInt8(ascii: "\""))
     }
 

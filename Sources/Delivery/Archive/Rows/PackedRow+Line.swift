@@ -53,7 +53,7 @@ extension PackedRow {
             output.append(#","payload_encoding":"utf8""# as StaticString)
         } else {
             output.append(#","payload":""# as StaticString)
-            ByteEncodings.appendBase64(payload, to: output)
+            Base64.append(payload, to: output)
             output.append(#"","payload_encoding":"base64""# as StaticString)
         }
         let reason = append(#","reason":"#, reason)

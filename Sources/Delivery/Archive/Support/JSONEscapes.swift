@@ -110,13 +110,9 @@ enum JSONEscapes {
         }
         var value: UInt32 = 0
         for byte in text[start + 2..<start + 6] {
-            guard let digit = hexDigit(byte) else { return nil }
+            guard let digit = HexText.value(of: byte) else { return nil }
             value = value << 4 | UInt32(digit)
         }
         return value
-    }
-
-    static func hexDigit(_ byte: UInt8) -> UInt8? {
-        byte &- 0x30 < 10 ? byte - 0x30 : (byte | 0x20) &- 0x61 < 6 ? (byte | 0x20) - 0x57 : nil
     }
 }

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 
 /// What a user of the API may do.

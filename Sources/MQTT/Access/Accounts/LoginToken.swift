@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 import JSONTree
 
@@ -17,8 +18,8 @@ package struct LoginToken: Sendable, Equatable {
         let claims: JSONValue = [
             "sub": .string(account.name), "jti": .string(Account.randomHex(bytes: 12)), "exp": .integer(Int(expiresAt)),
         ]
-        let signed = Encoding.base64URL(header.encoded()) + "." + Encoding.base64URL(claims.encoded())
-        return signed + "." + Encoding.base64URL(HashFunction.sha256.hmac(signed.bytes, key: SecretKey(key.bytes)))
+        let signed = Base64.encodeURL(header.encoded()) + "." + Base64.encodeURL(claims.encoded())
+        return signed + "." + Base64.encodeURL(HashFunction.sha256.hmac(signed.bytes, key: SecretKey(key.bytes)))
     }
 
     package static func verify(

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 
 /// The names in a client's certificate, which TLS has verified before.

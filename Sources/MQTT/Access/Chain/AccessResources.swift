@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 import Cryptography
 import Glibc

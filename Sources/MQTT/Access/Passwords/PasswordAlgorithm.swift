@@ -1,3 +1,5 @@
+import Buffers
+
 /// How new passwords are hashed, and how hashes without a name of their own are read. [EMQX password_hash_algorithm]
 package enum PasswordAlgorithm: Sendable, Equatable {
     case plain
@@ -44,8 +46,8 @@ package enum PasswordAlgorithm: Sendable, Equatable {
     /// Sixteen bytes in bcrypt's own Base64: 22 letters.
     private static func bcryptSalt(_ salt: [UInt8]) -> String {
         let alphabet = Array("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
-        let letters = Encoding.base64(salt).utf8.prefix(22).map { letter in
-            alphabet[Encoding.standardAlphabet.firstIndex(of: letter) ?? 0]
+        let letters = Base64.encode(salt).utf8.prefix(22).map { letter in
+            alphabet[Int(Base64.value(of: letter) ?? 0)]
         }
         return String(decoding: letters, as: UTF8.self)
     }
@@ -58,13 +60,15 @@ package enum PasswordAlgorithm: Sendable, Equatable {
         case .plain: return .plain(text.bytes)
         case .bcrypt, .scram: return nil
         case .digest(let digest, let position):
-            guard let hash = Encoding.unhex(text), hash.count == PasswordHash.length(of: digest) else { return nil }
+            guard let hash = HexText.decode(text.utf8), hash.count == PasswordHash.length(of: digest) else {
+                return nil
+            }
             return .digest(digest, salt: salt.bytes, position: position, hash: hash)
         case .pbkdf2(let digest, let rounds, _):
-            guard let key = Encoding.unhex(text), (16...128).contains(key.count) else { return nil }
+            guard let key = HexText.decode(text.utf8), (16...128).contains(key.count) else { return nil }
             return .pbkdf2(digest, rounds: rounds, salt: salt.bytes, key: key)
         case .scrypt(let rounds, let blockSize, let parallelism):
-            guard let key = Encoding.unhex(text), (16...128).contains(key.count) else { return nil }
+            guard let key = HexText.decode(text.utf8), (16...128).contains(key.count) else { return nil }
             return .scrypt(
                 rounds: rounds, blockSize: blockSize, parallelism: parallelism, salt: salt.bytes, key: key)
         }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// The one line of text that a hash is kept as. It says how it was made, so that a change of the configured algorithm
 /// leaves the users that there are alone.
 ///
@@ -12,17 +14,17 @@
 extension PasswordHash {
     package var text: String {
         switch self {
-        case .plain(let password): "$plain$\(Encoding.base64(password))"
+        case .plain(let password): "$plain$\(Base64.encode(password))"
         case .digest(let digest, let salt, let position, let hash):
-            "$\(digest.rawValue)$\(position.rawValue)$\(Encoding.base64(salt))$\(Encoding.base64(hash))"
+            "$\(digest.rawValue)$\(position.rawValue)$\(Base64.encode(salt))$\(Base64.encode(hash))"
         case .pbkdf2(let digest, let rounds, let salt, let key):
-            "$pbkdf2-\(digest.rawValue)$\(rounds)$\(Encoding.base64(salt))$\(Encoding.base64(key))"
+            "$pbkdf2-\(digest.rawValue)$\(rounds)$\(Base64.encode(salt))$\(Base64.encode(key))"
         case .bcrypt(let text): text
         case .scrypt(let rounds, let blockSize, let parallelism, let salt, let key):
-            "$scrypt$\(rounds)$\(blockSize)$\(parallelism)$\(Encoding.base64(salt))$\(Encoding.base64(key))"
+            "$scrypt$\(rounds)$\(blockSize)$\(parallelism)$\(Base64.encode(salt))$\(Base64.encode(key))"
         case .scram(let verifier):
-            "$scram-\(verifier.digest.rawValue)$\(verifier.iterations)$\(Encoding.base64(verifier.salt))"
-                + "$\(Encoding.base64(verifier.storedKey))$\(Encoding.base64(verifier.serverKey))"
+            "$scram-\(verifier.digest.rawValue)$\(verifier.iterations)$\(Base64.encode(verifier.salt))"
+                + "$\(Base64.encode(verifier.storedKey))$\(Base64.encode(verifier.serverKey))"
         }
     }
 
@@ -40,16 +42,17 @@ extension PasswordHash {
 
     private static func read(_ name: String, _ fields: [String]) -> PasswordHash? {
         switch (name, fields.count) {
-        case ("plain", 1): return Encoding.unbase64(fields[0]).map { .plain($0) }
+        case ("plain", 1): return Base64.decodeCanonical(fields[0]).map { .plain($0) }
         case ("7", 3): return pbkdf2(.sha512, fields)
         case ("6", 2):
-            guard let salt = Encoding.unbase64(fields[0]), let hash = Encoding.unbase64(fields[1]), hash.count == 64
+            guard let salt = Base64.decodeCanonical(fields[0]), let hash = Base64.decodeCanonical(fields[1]),
+                hash.count == 64
             else { return nil }
             return .digest(.sha512, salt: salt, position: .suffix, hash: hash)
         case ("scrypt", 5):
             guard let rounds = Int(fields[0]), let blockSize = Int(fields[1]), let parallelism = Int(fields[2]),
-                isSane(scryptRounds: rounds, blockSize, parallelism), let salt = Encoding.unbase64(fields[3]),
-                let key = Encoding.unbase64(fields[4]), (16...128).contains(key.count)
+                isSane(scryptRounds: rounds, blockSize, parallelism), let salt = Base64.decodeCanonical(fields[3]),
+                let key = Base64.decodeCanonical(fields[4]), (16...128).contains(key.count)
             else { return nil }
             return .scrypt(rounds: rounds, blockSize: blockSize, parallelism: parallelism, salt: salt, key: key)
         case (_, 4) where name.hasPrefix("scram-"):
@@ -58,7 +61,7 @@ extension PasswordHash {
             return Digest(rawValue: String(name.dropFirst("pbkdf2-".count))).flatMap { pbkdf2($0, fields) }
         case (_, 3):
             guard let digest = Digest(rawValue: name), let position = SaltPosition(rawValue: fields[0]),
-                let salt = Encoding.unbase64(fields[1]), let hash = Encoding.unbase64(fields[2]),
+                let salt = Base64.decodeCanonical(fields[1]), let hash = Base64.decodeCanonical(fields[2]),
                 hash.count == length(of: digest)
             else { return nil }
             return .digest(digest, salt: salt, position: position, hash: hash)
@@ -68,8 +71,9 @@ extension PasswordHash {
 
     private static func scram(_ digest: ScramDigest, _ fields: [String]) -> PasswordHash? {
         guard let iterations = Int(fields[0]), (1...maximumRounds).contains(iterations),
-            let salt = Encoding.unbase64(fields[1]), !salt.isEmpty, let storedKey = Encoding.unbase64(fields[2]),
-            let serverKey = Encoding.unbase64(fields[3]), storedKey.count == digest.length,
+            let salt = Base64.decodeCanonical(fields[1]), !salt.isEmpty,
+            let storedKey = Base64.decodeCanonical(fields[2]),
+            let serverKey = Base64.decodeCanonical(fields[3]), storedKey.count == digest.length,
             serverKey.count == digest.length
         else { return nil }
         return .scram(
@@ -79,9 +83,9 @@ extension PasswordHash {
 
     private static func pbkdf2(_ digest: Digest, _ fields: [String]) -> PasswordHash? {
         guard let rounds = Int(fields[0]), (1...maximumRounds).contains(rounds),
-            let salt = Encoding.unbase64(fields[1]),
+            let salt = Base64.decodeCanonical(fields[1]),
             // A short key would let every 256th password in.
-            let key = Encoding.unbase64(fields[2]), (16...128).contains(key.count)
+            let key = Base64.decodeCanonical(fields[2]), (16...128).contains(key.count)
         else { return nil }
         return .pbkdf2(digest, rounds: rounds, salt: salt, key: key)
     }

@@ -1,3 +1,4 @@
+import Buffers
 import Synchronization
 
 /// An enhanced authentication under way: AUTH packets go to and fro until the client has proved who it is.
@@ -23,7 +24,7 @@ package final class AuthenticationExchange: Sendable {
         self.authenticator = authenticator
         self.request = request
         self.pool = pool
-        let nonce = Encoding.base64((0..<18).map { _ in UInt8.random(in: .min ... .max) })
+        let nonce = Base64.encode((0..<18).map { _ in UInt8.random(in: .min ... .max) })
         exchange = Mutex(ScramExchange(serverNonce: nonce))
     }
 

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 
 /// The server's side of one SCRAM exchange: takes messages and says what to answer. Pure. [RFC 5802 §3]
@@ -57,7 +58,7 @@ struct ScramExchange: Sendable {
     private mutating func challenge(_ first: ScramClientFirst, _ credentials: Credentials) -> Answer {
         let nonce = first.nonce + serverNonce
         let verifier = credentials.verifier
-        let challenge = "r=\(nonce),s=\(Encoding.base64(verifier.salt)),i=\(verifier.iterations)"
+        let challenge = "r=\(nonce),s=\(Base64.encode(verifier.salt)),i=\(verifier.iterations)"
         state = .challenged(Pending(first: first, nonce: nonce, challenge: challenge, credentials: credentials))
         return .challenge(challenge.bytes)
     }
@@ -80,6 +81,6 @@ struct ScramExchange: Sendable {
         let signature = pending.credentials.verifier.signature(of: signed)
         return .proven(
             username: pending.first.username, isSuperuser: credentials.isSuperuser,
-            final: "v=\(Encoding.base64(signature))".bytes)
+            final: "v=\(Base64.encode(signature))".bytes)
     }
 }

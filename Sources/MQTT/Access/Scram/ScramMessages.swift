@@ -1,3 +1,5 @@
+import Buffers
+
 /// The messages of a SCRAM exchange that a client sends. Attributes stand in the order that the RFC gives them; what is
 /// not in that form is no message. [RFC 5802 §7]
 struct ScramClientFirst: Sendable, Equatable {
@@ -68,9 +70,9 @@ struct ScramClientFinal: Sendable, Equatable {
     init?(_ bytes: [UInt8]) {
         guard let text = String(validating: bytes, as: UTF8.self) else { return nil }
         let parts = text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
-        guard parts.count >= 3, let binding = ScramClientFirst.value(parts[0], "c").flatMap(Encoding.unbase64),
+        guard parts.count >= 3, let binding = ScramClientFirst.value(parts[0], "c").flatMap(Base64.decodeCanonical),
             let nonce = ScramClientFirst.value(parts[1], "r"),
-            let proof = ScramClientFirst.value(parts[parts.count - 1], "p").flatMap(Encoding.unbase64)
+            let proof = ScramClientFirst.value(parts[parts.count - 1], "p").flatMap(Base64.decodeCanonical)
         else { return nil }
         self.binding = binding
         self.nonce = nonce

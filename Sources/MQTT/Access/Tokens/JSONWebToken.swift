@@ -1,3 +1,4 @@
+import Buffers
 package import JSONTree
 
 /// A JSON Web Token in its compact form, taken apart and not yet believed. [RFC 7519] [RFC 7515 §7.1]
@@ -14,7 +15,7 @@ package struct JSONWebToken {
         guard bytes.count <= 64 * 1024 else { return nil }
         let parts = bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let header = Self.object(parts[0]), let claims = Self.object(parts[1]),
-            let signature = Encoding.unbase64URL(String(decoding: parts[2], as: UTF8.self)),
+            let signature = Base64.decodeURL(String(decoding: parts[2], as: UTF8.self)),
             let algorithm = header["alg"]?.string,
             // Extensions that must be understood: none is. [RFC 7515 §4.1.11]
             header["crit"] == nil
@@ -65,7 +66,7 @@ package struct JSONWebToken {
     package static func hidden(inName name: String?) -> String? { name.map { stands(inName: $0) ? mask : $0 } }
 
     private static func object(_ part: ArraySlice<UInt8>) -> JSONValue? {
-        guard let bytes = Encoding.unbase64URL(String(decoding: part, as: UTF8.self)), let json = JSONValue(bytes),
+        guard let bytes = Base64.decodeURL(String(decoding: part, as: UTF8.self)), let json = JSONValue(bytes),
             json.members != nil
         else { return nil }
         return json

@@ -1,3 +1,4 @@
+import Buffers
 import Cryptography
 package import JSONTree
 
@@ -18,7 +19,7 @@ enum TokenKey: Sendable {
     /// A JSON Web Key; nil for kinds and uses that check no tokens. [RFC 7517] [RFC 7518 §6]
     init?(jwk: JSONValue) {
         if let use = jwk["use"]?.string, use != "sig" { return nil }
-        func bytes(_ name: String) -> [UInt8]? { jwk[name]?.string.flatMap { Encoding.unbase64URL($0) } }
+        func bytes(_ name: String) -> [UInt8]? { jwk[name]?.string.flatMap { Base64.decodeURL($0) } }
         switch jwk["kty"]?.string {
         case "RSA":
             guard let n = bytes("n"), let e = bytes("e"), let key = PublicKey(modulus: n, exponent: e) else {

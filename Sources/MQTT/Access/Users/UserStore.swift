@@ -1,3 +1,4 @@
+import Buffers
 package import JSONTree
 import Synchronization
 
@@ -28,7 +29,7 @@ package final class UserStore: AccessTable {
             guard let list = file?["users"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is not a list of users")
             }
-            key = file?["decoy_key"]?.string.flatMap { Encoding.unbase64($0) }
+            key = file?["decoy_key"]?.string.flatMap { Base64.decodeCanonical($0) }
             for (index, item) in list.enumerated() {
                 guard let (id, user) = Self.user(item) else {
                     throw AccessFailure("the file \(path) is damaged at user \(index + 1)")
@@ -136,7 +137,7 @@ package final class UserStore: AccessTable {
     private func write(_ state: State) throws(AccessFailure) {
         guard let path else { return }
         let list = state.users.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { Self.item($0, $1) }
-        let file = JSONValue.object(["users": .array(list), "decoy_key": .string(Encoding.base64(state.decoyKey))])
+        let file = JSONValue.object(["users": .array(list), "decoy_key": .string(Base64.encode(state.decoyKey))])
         try SecretFile.replace(path, with: file.encoded(pretty: true))
     }
 

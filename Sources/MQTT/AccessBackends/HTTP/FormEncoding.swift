@@ -1,6 +1,7 @@
 import Access
+import Buffers
 
-/// `application/x-www-form-urlencoded`, and the percent-encoding of URLs.
+/// `application/x-www-form-urlencoded`.
 enum FormEncoding {
     static let contentType = "application/x-www-form-urlencoded"
 
@@ -22,32 +23,6 @@ enum FormEncoding {
     }
 
     private static func decoded(_ text: ArraySlice<UInt8>) -> String? {
-        var (rest, bytes) = (text, [UInt8]())
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
-                continue
-            }
-            guard let escaped = Encoding.unhex(String(decoding: rest.prefix(2), as: UTF8.self))?.first else {
-                return nil
-            }
-            bytes.append(escaped)
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
-    }
-
-    /// RFC 3986 §2.3: all but unreserved characters.
-    static func percentEncoded(_ bytes: [UInt8]) -> [UInt8] {
-        let digits = Array("0123456789ABCDEF".utf8)
-        return bytes.flatMap { byte -> [UInt8] in
-            switch byte {
-            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),
-                UInt8(ascii: "~"):
-                [byte]
-            default: [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-            }
-        }
+        PercentEncoding.decode(text.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 })
     }
 }

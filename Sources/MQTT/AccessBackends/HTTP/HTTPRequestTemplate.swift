@@ -1,4 +1,5 @@
 import Access
+import Buffers
 import JSONTree
 
 /// Builds the request to an HTTP service from what it is to know. Values are encoded for where they stand: in the URL, in
@@ -38,7 +39,7 @@ struct HTTPRequestTemplate: Sendable {
     /// - Returns: nil when a value would lead to another path of the service (a client named `..`), when it would not arrive
     ///   unchanged in a header or in JSON, and when the body is too long: control characters take six bytes each in JSON.
     func render(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> HTTPRequestQueue.Request? {
-        let path = path.render { value($0).map(FormEncoding.percentEncoded) }
+        let path = path.render { value($0).map(PercentEncoding.encode(bytes:)) }
         guard !Self.leadsElsewhere(path), let headers = headers.render(value) else { return nil }
         var url = origin + String(decoding: path, as: UTF8.self)
         guard method == .post else {
@@ -53,8 +54,8 @@ struct HTTPRequestTemplate: Sendable {
 
     private func form(_ value: (AccessTemplate.Placeholder) -> [UInt8]?) -> [UInt8] {
         let pairs = fields.map { field in
-            FormEncoding.percentEncoded(field.name.bytes) + "=".bytes
-                + FormEncoding.percentEncoded(field.value.render(value))
+            PercentEncoding.encode(bytes: field.name.bytes) + "=".bytes
+                + PercentEncoding.encode(bytes: field.value.render(value))
         }
         return Array(pairs.joined(separator: "&".bytes))
     }

@@ -169,7 +169,7 @@ extension TokenKeySource {
     private static func secret(_ settings: TokenSettings) throws(AccessFailure) -> [UInt8] {
         guard let text = settings.secret?.revealed, !text.isEmpty else { throw AccessFailure("jwt: secret is empty") }
         guard settings.secretIsBase64 else { return text.bytes }
-        guard let bytes = Encoding.unbase64(text), !bytes.isEmpty else {
+        guard let bytes = Base64.decodeCanonical(text), !bytes.isEmpty else {
             throw AccessFailure("jwt: secret is not valid Base64")
         }
         return bytes

@@ -1,4 +1,4 @@
-import CSSL
+import Buffers
 import ConfigSchema
 import Cryptography
 import NIOHTTP1
@@ -79,10 +79,7 @@ struct WebSocketRules: Sendable {
     }
 
     private static func acceptValue(for key: Substring) -> String {
-        let digest = HashFunction.sha1.hash(Array("\(key)\(keySuffix)".utf8))
-        var base64 = [UInt8](repeating: 0, count: 2 * digest.count)
-        let count = EVP_EncodeBlock(&base64, digest, Int32(digest.count))
-        return String(decoding: base64.prefix(Int(count)), as: UTF8.self)
+        Base64.encode(HashFunction.sha1.hash(Array("\(key)\(keySuffix)".utf8)))
     }
 
     private static func response(_ status: String, body: String) -> String {

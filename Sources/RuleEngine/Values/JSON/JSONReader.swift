@@ -202,7 +202,9 @@ extension JSONReader {
         guard end - next >= 6 else { throw failure(at: end) }
         var unit: UInt32 = 0
         for position in 2..<6 {
-            guard let digit = hexDigit(next[position]) else { throw failure(at: next + position) }
+            guard let digit = HexText.value(of: next[position]).map({ UInt32($0) }) else {
+                throw failure(at: next + position)
+            }
             unit = unit << 4 | digit
         }
         next += 6
@@ -259,17 +261,6 @@ extension JSONReader {
     }
 
     private func unit(_ cursor: UnsafePointer<UInt8>) -> UInt32 {
-        (2..<6).reduce(0) { $0 << 4 | (hexDigit(cursor[$1]) ?? 0) }
-    }
-}
-
-/// The value of a hexadecimal digit.
-@inline(__always)
-func hexDigit(_ byte: UInt8) -> UInt32? {
-    switch byte {
-    case 0x30...0x39: UInt32(byte &- 0x30)
-    case 0x41...0x46: UInt32(byte &- 0x37)
-    case 0x61...0x66: UInt32(byte &- 0x57)
-    default: nil
+        (2..<6).reduce(0) { $0 << 4 | UInt32(HexText.value(of: cursor[$1]) ?? 0) }
     }
 }

@@ -48,7 +48,7 @@ extension JSON {
             // The C code leaves all text that is not ASCII to this.
             if style.keepsBytes, !ByteEncodings.isUTF8(value.bytes) {
                 output.append(UInt8(ascii: "\""))
-                ByteEncodings.appendBase64(value.bytes, to: output)
+                Base64.append(value.bytes, to: output)
                 output.append(UInt8(ascii: "\""))
             } else {
                 appendString(value.bytes, to: output)
@@ -255,8 +255,8 @@ extension JSON {
             target[1] = UInt8(ascii: "u")
             target[2] = UInt8(ascii: "0")
             target[3] = UInt8(ascii: "0")
-            target[4] = upperHexDigit(byte >> 4)
-            target[5] = upperHexDigit(byte & 15)
+            target[4] = HexText.upperDigit(byte >> 4)
+            target[5] = HexText.upperDigit(byte & 15)
             return 6
         }
         return 2

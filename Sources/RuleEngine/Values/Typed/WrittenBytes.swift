@@ -22,7 +22,7 @@ package enum WrittenBytes {
         try replacing(in: value, arena, depth: 0) { part throws(EvaluationError) in
             guard part.isText, !ByteEncodings.isUTF8(part.bytes) else { return nil }
             arena.scratch.removeAll()
-            ByteEncodings.appendBase64(part.bytes, to: arena.scratch)
+            Base64.append(part.bytes, to: arena.scratch)
             let digits = try arena.string(copying: arena.scratch.bytes)
             return try Value.emptyObject.setting(Value.string("$base64").bytes, to: digits, in: arena)
         }
@@ -40,8 +40,8 @@ package enum WrittenBytes {
                 isPadded = true
                 continue
             }
-            guard !isPadded, let digit = isHex ? hexDigit(byte) : Base64Decoding.digit(byte) else { return false }
-            bits = bits << width | digit
+            guard !isPadded, let digit = isHex ? HexText.value(of: byte) : Base64.value(of: byte) else { return false }
+            bits = bits << width | UInt32(digit)
             count += width
             if count >= 8 {
                 count -= 8

@@ -1,4 +1,5 @@
 import Access
+import Buffers
 
 /// Splits a `cmd` into arguments as `redis-cli` does. That happens before a client's values go in, so none of them can
 /// begin another argument. [EMQX emqx_redis_command]
@@ -51,8 +52,7 @@ struct RedisCommandLine {
     /// After a backslash.
     private mutating func escaped() -> UInt8? {
         guard let byte = rest.popFirst() else { return nil }
-        if byte == UInt8(ascii: "x"), let code = Encoding.unhex(String(decoding: rest.prefix(2), as: UTF8.self))?.first
-        {
+        if byte == UInt8(ascii: "x"), let code = HexText.decode(rest.prefix(2))?.first {
             rest.removeFirst(2)
             return code
         }
