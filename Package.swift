@@ -100,21 +100,21 @@ let admin = [
         "Admin/RuleTools",
         [
             "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "OfflineRules", "RowQueue", "RuleEngine",
-            "RuleFiles", "Sinks", "TableFiles", "Topics",
+            "RuleFiles", "Sinks", "TableFiles", "Topics", "Windows",
         ], unoptimised),
-    module("Admin/OfflineRules", ["Archive", "Buffers", "RuleEngine", "Topics", "CZlib"]),
+    module("Admin/OfflineRules", ["Archive", "Buffers", "RuleEngine", "Topics", "Windows", "CZlib"]),
     module(
         "Admin/RuleSets",
         [
             "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue", "RuleEngine",
-            "RuleFiles", "RuleState", "Sinks", log,
+            "RuleFiles", "RuleState", "Sinks", "Windows", log,
         ], unoptimised),
     module(
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
             "Membership", "OfflineRules", "Problems", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState",
-            "RuleTools", "Sinks", "Storage", "Topics", log,
+            "RuleTools", "Sinks", "Storage", "Topics", "Windows", log,
         ], unoptimised),
     module(
         "Admin/Management",
@@ -130,7 +130,7 @@ let admin = [
             "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
             "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue",
             "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools", "Sinks", "Storage", "TLS", "Topics",
-            "CLinux", deque, log,
+            "Windows", "CLinux", deque, log,
         ], unoptimised),
     module(
         "Admin/Setup",
@@ -153,7 +153,7 @@ let config = [
         "Config/RuleFiles",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
-            "Sinks", "TLS", "TableFiles", "Topics", "CProtobuf",
+            "Sinks", "TLS", "TableFiles", "Topics", "Windows", "CProtobuf",
         ]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
@@ -166,7 +166,7 @@ let broker = [
         [
             "Access", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "Listeners", "MQTTCodec", "Membership",
             "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue", "RuleEngine", "RuleState", "Sessions",
-            "Storage", "TLS", "Topics", deque, heap, log,
+            "Storage", "TLS", "Topics", "Windows", deque, heap, log,
         ])
 ]
 
@@ -196,7 +196,8 @@ let mqtt = [
 let ruleEngine = [module("RuleEngine", ["Buffers", "Compression", "Topics", "CBytes", "CCrypto", "CJQ", "CPCRE2"])]
 
 let state = [
-    module("State/RuleState", ["Buffers", "RowQueue", "RuleEngine", "Storage", log])
+    module("State/Windows", ["Buffers", "RuleEngine", "Topics"]),
+    module("State/RuleState", ["Buffers", "RowQueue", "RuleEngine", "Storage", "Windows", log]),
 ]
 
 let sinks = [
@@ -216,8 +217,8 @@ let delivery = [
     module(
         "Delivery/Dispatcher",
         [
-            "Buffers", "ConfigSchema", "MQTTCodec", "Problems", "RowQueue", "RuleEngine", "Storage", "CLinux", deque,
-            heap, log,
+            "Buffers", "ConfigSchema", "MQTTCodec", "Problems", "RowQueue", "RuleEngine", "Storage", "Windows",
+            "CLinux", deque, heap, log,
         ]),
     module("Delivery/RowQueue", ["Buffers", "Problems", "Storage"]),
 ]
@@ -344,7 +345,7 @@ let testsAndBenchmarks = [
     tests("CryptographyTests", ["Cryptography"]),
     tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),
     tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
-    tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "CZlib"]),
+    tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "Windows", "CZlib"]),
     tests(
         "RuleFilesTests",
         [

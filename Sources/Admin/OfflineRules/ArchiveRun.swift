@@ -1,6 +1,7 @@
 import Archive
 package import Buffers
 import RuleEngine
+import Windows
 
 /// Runs a statement over archived messages, one after the other, in memory that does not depend on how many there are.
 package struct ArchiveRun {

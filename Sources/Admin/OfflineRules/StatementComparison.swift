@@ -1,6 +1,7 @@
 package import Archive
 import Buffers
 package import RuleEngine
+import Windows
 
 /// Evaluates a statement, and optionally the one that it would replace, for rows of the managed archive. Confined to one thread.
 package final class StatementComparison {

@@ -3,11 +3,12 @@ package import Dispatcher
 package import Logging
 package import NodeConfig
 package import RowQueue
-package import RuleEngine
+import RuleEngine
 package import RuleFiles
 package import RuleState
 package import Sinks
 import Synchronization
+package import Windows
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.
 ///

@@ -4,6 +4,7 @@ import RowQueue
 import RuleEngine
 import RuleFiles
 import RuleState
+import Windows
 
 /// Connects rule definitions to running sinks.
 struct RuleBuilder {

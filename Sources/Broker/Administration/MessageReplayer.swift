@@ -2,6 +2,7 @@ import Buffers
 package import Dispatcher
 import RowQueue
 package import RuleEngine
+package import Windows
 
 /// Gives archived messages to a rule or to a sink, as if they had just been published, and a replay's results to a rule's
 /// actions. Subscribers do not see the messages. [ADR-0053]

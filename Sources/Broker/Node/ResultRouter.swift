@@ -6,6 +6,7 @@ import RowQueue
 import RuleEngine
 import RuleState
 import Synchronization
+import Windows
 
 /// Takes the results of the rules' state to a shard, which runs the actions. Any thread. [ADR-0040]
 final class ResultRouter: StateHost {

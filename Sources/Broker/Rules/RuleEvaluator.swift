@@ -3,6 +3,7 @@ import Dispatcher
 import RowQueue
 import RuleEngine
 import RuleState
+import Windows
 
 /// Evaluates rules for one event, counts the outcomes, and passes the rows on. Confined to its shard.
 final class RuleEvaluator {

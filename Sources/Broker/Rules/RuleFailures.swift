@@ -2,6 +2,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
+import Windows
 
 /// One row of an event at one action of a rule.
 struct RowPosition {

@@ -2,6 +2,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
+import Windows
 
 /// Gives archived messages and rules' dead letters to rules, and a replay's results to actions. Subscribers do not see the
 /// messages. Confined to its shard.

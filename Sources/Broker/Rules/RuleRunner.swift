@@ -4,6 +4,7 @@ import MQTTCodec
 import RowQueue
 import RuleEngine
 import RuleState
+import Windows
 
 /// One rule on one shard: its counters and its hands into the sinks.
 final class RuleRunner {

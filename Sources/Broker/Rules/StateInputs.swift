@@ -2,6 +2,7 @@ import Buffers
 import Dispatcher
 import RuleEngine
 import RuleState
+import Windows
 
 /// The inputs that a shard has made for stateful rules and has not given to the session log yet. Confined to its shard.
 final class StateInputs {

@@ -2,6 +2,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 import RuleEngine
+import Windows
 
 /// Gives the notes of a rule's state to this node's archives, many in one frame. They are stored before the results
 /// that have carried them are removed. Confined to its shard. [ADR-0038]

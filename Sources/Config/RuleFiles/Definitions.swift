@@ -5,6 +5,7 @@ package import Dispatcher
 package import RowQueue
 package import RuleEngine
 package import Sinks
+package import Windows
 
 /// Where an object is defined; what the API tells who may not change it there.
 package struct DefinitionOrigin: Sendable, Hashable, CustomStringConvertible {

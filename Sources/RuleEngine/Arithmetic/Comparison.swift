@@ -178,7 +178,7 @@ extension Operators {
 
 extension Operators {
     /// - Parameters a, b: integers, big integers or floats.
-    static func numberOrder(_ a: Value, _ b: Value) -> Int {
+    package static func numberOrder(_ a: Value, _ b: Value) -> Int {
         switch (a.kind, b.kind) {
         case (.integer, .integer): a.integer < b.integer ? -1 : a.integer == b.integer ? 0 : 1
         case (.float, .float): a.float < b.float ? -1 : a.float == b.float ? 0 : 1

@@ -35,9 +35,9 @@ package final class CompiledRule: @unchecked Sendable {
     /// Nil unless its rows may hold binary data of a payload format.
     package private(set) var rowPayloads: RowPayloads?
     /// See ``ExpressionHasher/fingerprint(of:inputs:condition:)``.
-    private(set) var fingerprint: UInt64 = 0
+    package private(set) var fingerprint: UInt64 = 0
     /// Set for a stateful statement. It then selects the values that the state operator takes, not rows.
-    let state: StateProgram?
+    package let state: StateProgram?
     /// False if an evaluation gives the values of a state's inputs instead.
     package var selectsRows: Bool { state == nil }
 

@@ -37,7 +37,9 @@ package struct RowPayloads: Sendable {
     }
 
     /// - Parameter topic: empty for an alarm's key that has sent no message.
-    func declaration(of topic: Bytes) -> PayloadDeclaration? { topic.isEmpty ? nil : catalog.declaration(for: topic) }
+    package func declaration(of topic: Bytes) -> PayloadDeclaration? {
+        topic.isEmpty ? nil : catalog.declaration(for: topic)
+    }
 
     /// Replaces the arena's declarations by those of the row, which must outlive them.
     package func declare(in row: Value, topic: Bytes, _ arena: Arena) {

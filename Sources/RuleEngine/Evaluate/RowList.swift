@@ -24,7 +24,7 @@ package final class RowList {
         count += 1
     }
 
-    func replace(at index: Int, with row: Value) {
+    package func replace(at index: Int, with row: Value) {
         precondition(index >= 0 && index < count, "a row's number is below the count")
         storage[index] = row
     }

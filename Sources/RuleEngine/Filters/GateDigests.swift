@@ -1,15 +1,15 @@
-internal import Buffers
+package import Buffers
 
 /// What filters know of a row: digests of its keys, and of the fields that may change.
 package struct GateKeys: BitwiseCopyable {
-    var change = KeyDigest.zero
-    var values: UInt64 = 0
-    var window = KeyDigest.zero
-    var token = KeyDigest.zero
+    package var change = KeyDigest.zero
+    package var values: UInt64 = 0
+    package var window = KeyDigest.zero
+    package var token = KeyDigest.zero
 }
 
 /// Makes ``GateKeys``.
-struct GateDigests: Sendable {
+package struct GateDigests: Sendable {
     private enum ChangeField: Sendable {
         case member([UInt8])
         case path(Template)
@@ -21,7 +21,7 @@ struct GateDigests: Sendable {
     private let windowKey: Template?
     private let tokenKey: Template?
 
-    init(_ settings: RowGateSettings) {
+    package init(_ settings: RowGateSettings) {
         func template(_ key: String?) -> Template? {
             key.map { Template.compile(key: $0, extensions: settings.extensions) }
         }
@@ -35,7 +35,7 @@ struct GateDigests: Sendable {
 
     /// - Parameter defaultKey: for an `on_change` without a key.
     /// - Throws: what rendering a key raises, and for a bit string among the fields of `on_change`.
-    func keys(row: Value, defaultKey: Bytes, seed: DigestSeed, context: TemplateContext) throws(EvaluationError)
+    package func keys(row: Value, defaultKey: Bytes, seed: DigestSeed, context: TemplateContext) throws(EvaluationError)
         -> GateKeys
     {
         var keys = GateKeys()
@@ -49,7 +49,9 @@ struct GateDigests: Sendable {
     }
 
     /// The values of the fields of `on_change`, in the context's arena.
-    func values(of row: Value, context: TemplateContext) throws(EvaluationError) -> UnsafeMutableBufferPointer<Value> {
+    package func values(of row: Value, context: TemplateContext) throws(EvaluationError) -> UnsafeMutableBufferPointer<
+        Value
+    > {
         let values = try context.arena.allocate(Value.self, count: fields?.count ?? 0)
         for (index, field) in (fields ?? []).enumerated() { values[index] = try value(of: field, row, context) }
         return values

@@ -19,7 +19,7 @@ package struct RowGateSettings: Sendable, Equatable {
         package var text: String { (Int(exactly: amount).map { "\($0)" } ?? "\(amount)") + (isRelative ? "%" : "") }
 
         /// - Parameter value: not missing.
-        func isExceeded(by value: Value, from last: Value) -> Bool {
+        package func isExceeded(by value: Value, from last: Value) -> Bool {
             guard amount > 0, value.isNumber, last.isNumber, let new = try? Operators.double("", value),
                 let old = try? Operators.double("", last)
             else { return last.isMissing || Operators.order(value, last) != 0 }
@@ -76,7 +76,7 @@ package struct RowGateSettings: Sendable, Equatable {
         /// A key's state is the time at which its next row would be due if they came evenly. It may run ahead of the clock
         /// by one burst. (The generic cell rate algorithm.)
         /// - Returns: the state after one more row; nil if the row does not pass.
-        func nextDue(after known: Int64?, now: Int64) -> Int64? {
+        package func nextDue(after known: Int64?, now: Int64) -> Int64? {
             let count = Int64(max(1, count))
             let interval = max(1, per / count)
             let due = max(now, known ?? now)

@@ -1,5 +1,5 @@
 /// The functions that need a rule's state. Their names ignore case, and are part of the fingerprints of stored state.
-enum StateFunction: String, Sendable {
+package enum StateFunction: String, Sendable {
     enum Role {
         /// It is called in GROUP BY.
         case window
@@ -57,7 +57,7 @@ enum StateFunction: String, Sendable {
         }
     }
 
-    var takesOnlyNumbers: Bool {
+    package var takesOnlyNumbers: Bool {
         switch self {
         case .sum, .avg, .min, .max, .stddev, .sampleStddev, .variance, .sampleVariance: true
         case .accSum, .accMax, .accMin, .accAvg: true
@@ -66,7 +66,7 @@ enum StateFunction: String, Sendable {
     }
 
     /// Raises unless the function can take a value that is not missing.
-    func check(_ value: Value) throws(EvaluationError) {
+    package func check(_ value: Value) throws(EvaluationError) {
         guard takesOnlyNumbers, value.kind != .integer, value.kind != .float else { return }
         guard value.kind == .bigInteger else {
             throw .badArgument(

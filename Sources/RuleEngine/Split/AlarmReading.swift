@@ -1,26 +1,26 @@
-internal import Buffers
+package import Buffers
 
 /// What one message says of its key's alarm. It follows the row in an input, as a string value.
-struct AlarmReading {
+package struct AlarmReading {
     /// The range of `for`, in milliseconds.
     static let durations: ClosedRange<Int64> = 100...366 * WindowKind.day
     private static let fixedSize = 25
 
     /// The terms of the condition that the message decides; nil if that is not known.
-    var terms: TermValues?
+    package var terms: TermValues?
     /// The value of `for`; 0 unless that is an expression, and has given a valid duration.
-    var duration: Int64 = 0
+    package var duration: Int64 = 0
     /// Whether the message satisfies the condition by itself.
-    var holds: Bool
+    package var holds: Bool
     /// Whether it satisfies `clear`.
-    var clears = false
+    package var clears = false
 
     /// Why a field of its row is undefined. The message counts all the same.
-    var failure: EvaluationError?
+    package var failure: EvaluationError?
 
-    init(holds: Bool) { self.holds = holds }
+    package init(holds: Bool) { self.holds = holds }
 
-    init(_ bytes: Bytes) {
+    package init(_ bytes: Bytes) {
         var input = StoredReader(bytes)
         let written = TermValues(known: input.integer(), values: input.integer())
         duration = input.integer()
@@ -44,7 +44,7 @@ struct AlarmReading {
         return .string(Bytes(bytes))
     }
 
-    static var badDuration: EvaluationError {
+    package static var badDuration: EvaluationError {
         .badArgument(
             function: "for",
             reason:

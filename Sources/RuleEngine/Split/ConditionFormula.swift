@@ -1,17 +1,22 @@
 /// What is known of a condition's terms, as bit masks.
-struct TermValues {
-    var known: UInt64 = 0
+package struct TermValues {
+    package var known: UInt64 = 0
     /// The known terms that are true.
-    var values: UInt64 = 0
+    package var values: UInt64 = 0
+
+    package init(known: UInt64 = 0, values: UInt64 = 0) {
+        self.known = known
+        self.values = values
+    }
 
     /// With the earlier values of the terms that are unknown here.
-    func completed(by earlier: TermValues) -> TermValues {
+    package func completed(by earlier: TermValues) -> TermValues {
         TermValues(known: known | earlier.known, values: values & known | earlier.values & ~known)
     }
 }
 
 /// The AND, OR and NOT of a condition, over its terms.
-struct ConditionFormula: Sendable {
+package struct ConditionFormula: Sendable {
     indirect enum Node: Sendable, Equatable {
         case term(Int)
         case not(Node)
@@ -33,9 +38,9 @@ struct ConditionFormula: Sendable {
     static let maxTerms = 64
 
     let root: Node
-    let terms: UInt64
+    package let terms: UInt64
     /// The terms that read values which a message may lack.
-    let guarded: UInt64
+    package let guarded: UInt64
     /// For each term, the hash of those values; nil if it has none.
     private let subjects: [UInt64?]
     /// The terms under an even number of NOTs.
@@ -52,17 +57,19 @@ struct ConditionFormula: Sendable {
 
     /// An unknown term is false, but the condition does not hold through that alone: `temp > 80 AND NOT (mode = 'test')`
     /// holds for a hot message without a mode, and `NOT (temp < 80 AND hum < 90)` not for a cool one without a humidity.
-    func holds(_ terms: TermValues) -> Bool { truth(of: root, terms, isNegated: false) > .assumed }
+    package func holds(_ terms: TermValues) -> Bool { truth(of: root, terms, isNegated: false) > .assumed }
 
     /// Whether it holds whatever the unknown terms are.
     func mustHold(_ terms: TermValues) -> Bool {
         holds(terms.completed(by: TermValues(known: .max, values: ~positive)))
     }
 
-    func mayHold(_ terms: TermValues) -> Bool { holds(terms.completed(by: TermValues(known: .max, values: positive))) }
+    package func mayHold(_ terms: TermValues) -> Bool {
+        holds(terms.completed(by: TermValues(known: .max, values: positive)))
+    }
 
     /// What another version of the condition knew, for the terms that read the same values.
-    func translate(_ terms: TermValues, from earlier: ConditionFormula) -> TermValues {
+    package func translate(_ terms: TermValues, from earlier: ConditionFormula) -> TermValues {
         var result = TermValues()
         for (index, subject) in subjects.enumerated() where subject != nil {
             var sources = earlier.subjects.indices.filter { earlier.subjects[$0] == subject }

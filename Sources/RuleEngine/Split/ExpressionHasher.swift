@@ -1,5 +1,5 @@
 /// Hashes what an expression computes, whatever its spacing and aliases. The hashes name stored state, so they never change.
-struct ExpressionHasher {
+package struct ExpressionHasher {
     private var aliases: [String: UInt64] = [:]
 
     /// From here on, the field's alias hashes like its value.
@@ -48,7 +48,7 @@ struct ExpressionHasher {
         return hashes
     }
 
-    static func mix(_ hash: UInt64, _ text: String) -> UInt64 { mix(hash, text.utf8) }
+    package static func mix(_ hash: UInt64, _ text: String) -> UInt64 { mix(hash, text.utf8) }
 
     static func mix(_ hash: UInt64, hashes: [UInt64]) -> UInt64 {
         hashes.reduce(mix(hash, "(")) { mix($0, String($1, radix: 16)) }

@@ -1,8 +1,8 @@
 /// A part of a stateful statement that is evaluated for each event, or for each of its elements. It gives a list of values
 /// for each input, not rows.
-struct InputStatement {
+package struct InputStatement {
     /// What follows the values.
-    enum Row {
+    package enum Row {
         /// A placeholder.
         case none
         /// The row of the fields.

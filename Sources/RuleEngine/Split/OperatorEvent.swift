@@ -1,13 +1,13 @@
 /// The event of a statement that the state operator evaluates: values by number, under names that no statement can spell.
-final class OperatorEvent: EventColumns {
+package final class OperatorEvent: EventColumns {
     private let columns: [Column]
-    var values: [Value]
+    package var values: [Value]
     /// The format of the payloads among the values.
-    var declaration: PayloadDeclaration?
+    package var declaration: PayloadDeclaration?
     private let payloadColumns: Set<Int>
 
     /// - Parameter payloadColumns: the numbers of the values that are payloads, or lists of them.
-    init(count: Int, payloadColumns: Set<Int>) {
+    package init(count: Int, payloadColumns: Set<Int>) {
         self.payloadColumns = payloadColumns
         columns = (0..<count).map { Column(Self.name($0)) }
         values = [Value](repeating: .undefined, count: count)
@@ -19,9 +19,9 @@ final class OperatorEvent: EventColumns {
 
     private static func name(_ number: Int) -> String { "\"'\(number)" }
 
-    var present: [Column] { [] }
+    package var present: [Column] { [] }
 
-    func value(of column: Column, in context: EvaluationContext) -> Value {
+    package func value(of column: Column, in context: EvaluationContext) -> Value {
         guard let number = columns.firstIndex(of: column) else { return .undefined }
         let value = values[number]
         guard let declaration, let codec = declaration.codec else { return value }

@@ -1,13 +1,13 @@
 /// The window of a GROUP BY. Times are milliseconds.
-enum WindowKind: Sendable {
+package enum WindowKind: Sendable {
     /// The distance between the ends of two aligned windows.
-    enum Hop: Sendable {
+    package enum Hop: Sendable {
         case milliseconds(Int64)
         case weeks(Int64)
         case months(Int64)
 
         /// Without changes of the clock.
-        var maxLength: Int64 {
+        package var maxLength: Int64 {
             switch self {
             case .milliseconds(let count): count
             case .weeks(let count): count * 7 * WindowKind.day
@@ -22,7 +22,7 @@ enum WindowKind: Sendable {
     case session(maxLength: Int64, timeout: Int64)
     case count(length: Int, interval: Int)
 
-    static let day: Int64 = 86_400_000
+    package static let day: Int64 = 86_400_000
     private static let maxLength = 366 * day
     private static let maxHops: Int64 = 60
     private static let maxCount = 100_000

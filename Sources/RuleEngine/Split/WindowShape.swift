@@ -1,37 +1,37 @@
 /// An input has the keys, an argument for each aggregate, with ``hasTime`` the time, and with ``hasTrigger`` whether it gives
 /// a row. The output statement reads the columns of ``Property``, then the keys, then the aggregates.
-struct WindowShape: Sendable {
-    enum Property: Int, CaseIterable { case start, end, isPartial, count }
+package struct WindowShape: Sendable {
+    package enum Property: Int, CaseIterable { case start, end, isPartial, count }
 
-    struct Aggregate: Sendable {
-        let function: StateFunction
-        let span: Range<Int>
+    package struct Aggregate: Sendable {
+        package let function: StateFunction
+        package let span: Range<Int>
         /// Of a percentile.
-        var fraction = 0.5
+        package var fraction = 0.5
         /// The aggregate that stores its values. Percentiles of one argument share them.
-        var owner: Int
+        package var owner: Int
     }
 
-    let kind: WindowKind
-    let keyCount: Int
+    package let kind: WindowKind
+    package let keyCount: Int
     /// Without `count(*)`, which every window has, so that adding it keeps the state.
-    var aggregates: [Aggregate] = []
+    package var aggregates: [Aggregate] = []
     /// The numbers of the output statement's columns that hold payloads.
-    var payloadColumns: Set<Int> = []
-    var hasTime = false
-    var hasTrigger = false
+    package var payloadColumns: Set<Int> = []
+    package var hasTime = false
+    package var hasTrigger = false
     /// With FOREACH the operator checks the types, so that one bad element does not fail the others.
-    var isOfElements = false
+    package var isOfElements = false
 
     /// Part of the fingerprint.
-    var layout: String {
+    package var layout: String {
         "\(kind.layout) \(keyCount) \(hasTime) " + aggregates.map(\.function.rawValue).joined(separator: " ")
             + (hasTrigger ? " trigger" : "")
     }
 
     /// Raises for an argument or a time of the wrong type.
     /// - Parameter first: the index of the input's first value.
-    func check(_ values: RowList, from first: Int) throws(EvaluationError) {
+    package func check(_ values: RowList, from first: Int) throws(EvaluationError) {
         guard !isOfElements else { return }
         for index in aggregates.indices {
             let value = values[first + keyCount + index]

@@ -1,33 +1,38 @@
-internal import Buffers
+package import Buffers
 
 /// What stands for a key or for a row's values in a rule's state: 128 bits, whatever their length.
-struct KeyDigest: BitwiseCopyable, Sendable, Hashable {
-    var first: UInt64
-    var second: UInt64
+package struct KeyDigest: BitwiseCopyable, Sendable, Hashable {
+    package var first: UInt64
+    package var second: UInt64
+
+    package init(first: UInt64, second: UInt64) {
+        self.first = first
+        self.second = second
+    }
 
     static let zero = KeyDigest(first: 0, second: 0)
 }
 
 /// Makes digests: SipHash-1-3 with 128 bits of result, under a key that is drawn anew for each rule, so that nobody who
 /// writes payloads can make two of them meet.
-struct DigestSeed: Sendable {
+package struct DigestSeed: Sendable {
     private let k0: UInt64
     private let k1: UInt64
 
-    init(_ random: inout RandomSource) {
+    package init(_ random: inout RandomSource) {
         k0 = random.next()
         k1 = random.next()
     }
 
-    init(bytes: Bytes) {
+    package init(bytes: Bytes) {
         var input = StoredReader(bytes)
         k0 = input.integer()
         k1 = input.integer()
     }
 
-    var bytes: [UInt8] { OutputBuffer.encode { for word in [k0, k1] { $0.append(littleEndian: word) } } }
+    package var bytes: [UInt8] { OutputBuffer.encode { for word in [k0, k1] { $0.append(littleEndian: word) } } }
 
-    func digest(_ bytes: Bytes) -> KeyDigest {
+    package func digest(_ bytes: Bytes) -> KeyDigest {
         var state = State(k0, k1)
         var offset = 0
         while offset + 8 <= bytes.count {

@@ -1,8 +1,7 @@
-internal import Buffers
-internal import Glibc
+package import Buffers
 
 /// Bytes by key, in numbered slots. A key and its state share one allocation. Changes are confined to one thread.
-final class KeyIndex {
+package final class KeyIndex {
     private struct Slot {
         /// Nil for a free slot.
         var memory: UnsafeMutableRawPointer?
@@ -16,11 +15,11 @@ final class KeyIndex {
     private var freeSlots: [Int32] = []
     /// Slots by open addressing, -1 for none. Its size is a power of two, and at least twice ``count``.
     private var buckets: ContiguousArray<Int32> = []
-    private(set) var count = 0
+    package private(set) var count = 0
     /// Of all keys and states.
-    private(set) var contentBytes = 0
+    package private(set) var contentBytes = 0
 
-    init(seed: RandomSource) {
+    package init(seed: RandomSource) {
         var random = seed
         self.seed = DigestSeed(&random)
     }
@@ -28,20 +27,20 @@ final class KeyIndex {
     deinit { for slot in slots { free(slot.memory) } }
 
     /// All slots are below it.
-    var slotLimit: Int { slots.count }
+    package var slotLimit: Int { slots.count }
 
-    func isUsed(_ slot: Int) -> Bool { slots[slot].memory != nil }
+    package func isUsed(_ slot: Int) -> Bool { slots[slot].memory != nil }
 
-    func key(of slot: Int) -> Bytes { Bytes(start: slots[slot].memory, count: Int(slots[slot].keyCount)) }
+    package func key(of slot: Int) -> Bytes { Bytes(start: slots[slot].memory, count: Int(slots[slot].keyCount)) }
 
     /// Valid until the slot's next change of size.
-    func state(of slot: Int) -> UnsafeMutableRawBufferPointer {
+    package func state(of slot: Int) -> UnsafeMutableRawBufferPointer {
         let entry = slots[slot]
         return UnsafeMutableRawBufferPointer(
             start: entry.memory.map { $0 + Int(entry.keyCount) }, count: Int(entry.stateCount))
     }
 
-    func find(_ key: Bytes) -> Int? {
+    package func find(_ key: Bytes) -> Int? {
         guard count > 0 else { return nil }
         let hash = hash(key)
         var bucket = home(hash)
@@ -54,7 +53,7 @@ final class KeyIndex {
 
     /// - Parameter key: has no slot.
     @discardableResult
-    func add(_ key: Bytes, state: Bytes) -> Int {
+    package func add(_ key: Bytes, state: Bytes) -> Int {
         if (count + 1) * 2 > buckets.count {
             buckets = ContiguousArray(repeating: -1, count: max(16, buckets.count * 2))
             for slot in slots.indices where isUsed(slot) { link(slot) }
@@ -74,7 +73,7 @@ final class KeyIndex {
     }
 
     /// - Parameter state: lies outside the index.
-    func replaceState(of slot: Int, with state: Bytes) {
+    package func replaceState(of slot: Int, with state: Bytes) {
         let entry = slots[slot]
         if state.count != entry.stateCount {
             slots[slot].memory = realloc(entry.memory, max(1, Int(entry.keyCount) + state.count))
@@ -84,7 +83,7 @@ final class KeyIndex {
         self.state(of: slot).copyMemory(from: state)
     }
 
-    func remove(_ slot: Int) {
+    package func remove(_ slot: Int) {
         assert(isUsed(slot), "A slot is removed once.")
         var gap = home(slots[slot].hash)
         while buckets[gap] != slot { gap = next(gap) }

@@ -1,4 +1,4 @@
-internal import Buffers
+package import Buffers
 
 /// A table that `lookup` reads. Its builder fills it; after that it is immutable and shared by all shards.
 ///
@@ -61,8 +61,8 @@ package final class LookupTable: @unchecked Sendable {
     package var count: Int { rows.count }
 
     /// - Parameter row: below ``count``.
-    func key(ofRow row: Int) -> Bytes { rows.key(of: row) }
-    func contains(_ key: Bytes) -> Bool { rows.find(key) != nil }
+    package func key(ofRow row: Int) -> Bytes { rows.key(of: row) }
+    package func contains(_ key: Bytes) -> Bool { rows.find(key) != nil }
 
     /// `lookup` for this table.
     var function: FunctionEntry {

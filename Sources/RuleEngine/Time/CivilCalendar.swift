@@ -61,9 +61,9 @@ struct Moment {
 }
 
 /// A date and a time of day in the proleptic Gregorian calendar.
-struct Civil: Equatable {
-    var year: Int
-    var month: Int
+package struct Civil: Equatable {
+    package var year: Int
+    package var month: Int
     var day: Int
     var hour: Int
     var minute: Int
@@ -72,14 +72,14 @@ struct Civil: Equatable {
     /// Years 0 to 9999: what four digits hold. [RFC 3339 §1]
     static let range = -62_167_219_200...253_402_300_799
 
-    static func floorDivide(_ value: Int, by divisor: Int) -> Int {
+    package static func floorDivide(_ value: Int, by divisor: Int) -> Int {
         let quotient = value / divisor
         return value % divisor < 0 ? quotient - 1 : quotient
     }
 
     /// - Parameter seconds: since 1970 on the clock that is shown.
     /// - Returns: nil before the year 0, and so far ahead that counting days might overflow.
-    init?(seconds: Int) {
+    package init?(seconds: Int) {
         guard seconds >= Civil.range.lowerBound, seconds < 1 << 61 else { return nil }
         let days = Civil.floorDivide(seconds, by: 86400)
         let ofDay = seconds - days * 86400
@@ -98,7 +98,7 @@ struct Civil: Equatable {
         second = ofDay % 60
     }
 
-    init(year: Int, month: Int, day: Int, hour: Int, minute: Int, second: Int) {
+    package init(year: Int, month: Int, day: Int, hour: Int, minute: Int, second: Int) {
         self.year = year
         self.month = month
         self.day = day
@@ -119,7 +119,7 @@ struct Civil: Equatable {
     }
 
     /// Since 1970 on the same clock. The day has been checked; a time of day beyond 24 hours counts on.
-    var seconds: Int {
+    package var seconds: Int {
         let marchYear = month <= 2 ? year - 1 : year
         let era = Civil.floorDivide(marchYear, by: 400)
         let yearOfEra = marchYear - era * 400

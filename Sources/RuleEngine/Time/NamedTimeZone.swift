@@ -17,7 +17,7 @@ package struct NamedTimeZone: Sendable, Equatable {
 
     /// Milliseconds ahead of UTC.
     /// - Parameter time: milliseconds since 1970.
-    func offset(at time: Int64) -> Int64 {
+    package func offset(at time: Int64) -> Int64 {
         Int64(file?.offset(at: Civil.floorDivide(Int(time), by: 1000)) ?? fixedOffset) * 1000
     }
 

@@ -33,7 +33,7 @@ public struct Value: BitwiseCopyable, Sendable {
     }
 
     /// A boolean (0, 1), an Int64, a Double's bits, or the address of what `count` counts.
-    @usableFromInline let bits: UInt64
+    @usableFromInline package let bits: UInt64
     /// Bytes of a string or atom, bits of a bit string, elements of an array, members of an object, words of a big integer.
     public let count: UInt32
     public let kind: Kind
@@ -177,7 +177,7 @@ extension Value {
 
 extension Value {
     /// Aggregates and analytic functions skip it.
-    @inline(__always) var isMissing: Bool { kind == .undefined || kind == .null }
+    @inlinable @inline(__always) package var isMissing: Bool { kind == .undefined || kind == .null }
     @inline(__always) package var isNumber: Bool { kind == .integer || kind == .float || kind == .bigInteger }
     @inline(__always) package var isInteger: Bool { kind == .integer || kind == .bigInteger }
     /// A string or a name of the broker's vocabulary.

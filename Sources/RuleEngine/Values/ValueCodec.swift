@@ -66,7 +66,7 @@ package enum ValueCodec {
     }
 
     /// The bytes of the next value.
-    static func skip(_ input: inout StoredReader) -> Bytes {
+    package static func skip(_ input: inout StoredReader) -> Bytes {
         let all = input.rest
         skip(&input, depth: 0)
         return Bytes(rebasing: all.dropLast(input.rest.count))
@@ -103,7 +103,7 @@ package enum ValueCodec {
     }
 
     /// All values of the bytes.
-    static func values(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> [Value] {
+    package static func values(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> [Value] {
         arena.admit(inputBytes: bytes.count)
         var input = StoredReader(bytes)
         var values: [Value] = []
@@ -112,13 +112,13 @@ package enum ValueCodec {
     }
 
     @inline(__always)
-    static func append(text: Bytes, to output: OutputBuffer) {
+    package static func append(text: Bytes, to output: OutputBuffer) {
         append(count: text.count, to: output)
         output.append(text)
     }
 
     @inline(__always)
-    static func text(_ input: inout StoredReader) -> Bytes { input.take(count(&input)) }
+    package static func text(_ input: inout StoredReader) -> Bytes { input.take(count(&input)) }
 
     /// One byte below 255.
     @inline(__always)
@@ -141,7 +141,7 @@ package enum ValueCodec {
 extension OutputBuffer {
     /// Appends what `body` appends, as `append(counted:)` would.
     @inline(__always)
-    func appendCounted<Failure>(_ body: () throws(Failure) -> Void) throws(Failure) {
+    package func appendCounted<Failure>(_ body: () throws(Failure) -> Void) throws(Failure) {
         let mark = count
         append(littleEndian: 0 as UInt32)
         try body()

@@ -2,6 +2,7 @@ import Buffers
 import RowQueue
 import RuleEngine
 import Storage
+import Windows
 
 /// Loads and writes a state's checkpoints, one at a time. Confined to the worker's thread.
 ///

@@ -1,4 +1,5 @@
 import RuleEngine
+import Windows
 
 /// Runs a ``KeyTransfer`` between two runs, one checkpoint at a time. Confined to the worker's thread.
 struct Handover {

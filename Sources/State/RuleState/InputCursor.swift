@@ -2,6 +2,7 @@ import Buffers
 import RowQueue
 import RuleEngine
 import Storage
+import Windows
 
 /// The worker's place in a state's inputs. Confined to the worker's thread.
 final class InputCursor {

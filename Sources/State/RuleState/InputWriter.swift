@@ -1,6 +1,7 @@
 package import Buffers
 import RowQueue
 package import RuleEngine
+package import Windows
 
 /// Gathers one shard's inputs of a rule into blocks, so that a tick costs one entry of the log. Confined to its shard.
 package final class InputWriter {

@@ -1,5 +1,6 @@
 import Buffers
 import RuleEngine
+import Windows
 
 /// A block of the result queue that has ``StateNote``s in place of results. So notes are stored with the checkpoint that
 /// has caused them, and outlast a crash. Release 0.3.0 finds no result in it. [ADR-0038]

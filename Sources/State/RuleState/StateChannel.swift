@@ -1,7 +1,8 @@
 import Buffers
 package import RowQueue
-package import RuleEngine
+import RuleEngine
 import Synchronization
+package import Windows
 
 /// Which rule set a definition is from.
 package struct RuleSetVersion: Sendable {

@@ -1,6 +1,7 @@
 package import Buffers
 package import RowQueue
 package import RuleEngine
+package import Windows
 
 /// What the state worker needs of the broker. It is called on the worker's thread, and must not block.
 package protocol StateHost: AnyObject, Sendable {

@@ -1,5 +1,6 @@
 package import RowQueue
 package import RuleEngine
+package import Windows
 
 /// What the state worker knows of a node's rules.
 package struct StateRuleSet: Sendable {

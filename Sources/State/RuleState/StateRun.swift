@@ -1,6 +1,7 @@
 import Buffers
 import RowQueue
 import RuleEngine
+import Windows
 
 /// One state from its loading until it is interrupted: feeds the inputs to the operator, and decides when checkpoints and
 /// ticks are due. Confined to the worker's thread.

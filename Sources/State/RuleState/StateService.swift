@@ -1,9 +1,10 @@
 package import Buffers
 package import Logging
 package import RowQueue
-package import RuleEngine
+import RuleEngine
 package import Storage
 import Synchronization
+package import Windows
 
 /// The state of a node's rules. Owns the thread that runs the operators while the node leads the session log. Any thread.
 /// [ADR-0040]

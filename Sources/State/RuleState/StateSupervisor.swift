@@ -3,6 +3,7 @@ import Logging
 import RowQueue
 import RuleEngine
 import Storage
+import Windows
 
 /// The life of one state on the leader: it creates the queues, decides whether the rule is active or has ended, loads the
 /// state again after an interruption, and drops the queues in the end. Confined to the worker's thread.

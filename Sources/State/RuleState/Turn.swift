@@ -1,5 +1,6 @@
 import Logging
 import RuleEngine
+import Windows
 
 /// The time in which one version of a rule takes inputs, and moves keys from and to the others. They must not change
 /// meanwhile, so it ends when one of them begins a turn or is loaded again. Confined to the worker's thread. [ADR-0050]

@@ -2,6 +2,7 @@ import Buffers
 import RuleEngine
 import TestSupport
 import Testing
+import Windows
 
 /// Damaged statements, templates and payloads: nothing may trap or hang. A
 /// short form by default; `make fuzz` asks for more rounds, and `FUZZ_SEED` repeats a run.

@@ -1,5 +1,6 @@
 import RuleEngine
 import Testing
+import Windows
 
 /// Runs a stateful rule on a virtual clock, and collects its outputs. Times are milliseconds since the start of 2026.
 final class StateBench {

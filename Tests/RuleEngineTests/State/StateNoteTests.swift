@@ -1,6 +1,7 @@
 import Buffers
 import RuleEngine
 import Testing
+import Windows
 
 /// Runs an operator as the broker does, with a trace on some inputs, and collects its notes and rows.
 private final class NoteBench {

@@ -1,5 +1,6 @@
 import RuleEngine
 import Testing
+import Windows
 
 @Suite struct `State operator` {
     static let mean =

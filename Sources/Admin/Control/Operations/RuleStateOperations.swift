@@ -2,6 +2,7 @@ import Broker
 package import JSONTree
 import RuleEngine
 import RuleState
+import Windows
 
 /// What stateful rules remember. The leader of the session log has it.
 package enum RuleStateOperations {

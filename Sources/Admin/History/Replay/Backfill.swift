@@ -4,6 +4,7 @@ import Buffers
 import Control
 import RowQueue
 import RuleEngine
+import Windows
 
 /// The part of a ``ReplayProgress`` for a stateful rule.
 struct BackfillProgress: ControlMessage {

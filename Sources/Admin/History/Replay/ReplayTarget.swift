@@ -7,6 +7,7 @@ import Dispatcher
 import MQTTCodec
 import RuleEngine
 import RuleFiles
+import Windows
 
 /// Where a replay's messages go.
 struct ReplayTarget: Sendable {

@@ -3,6 +3,7 @@ import Control
 import Dispatcher
 import RuleEngine
 import RuleState
+import Windows
 
 /// What the archives and the cluster know of the ids that a trace meets in stateful rules. Blocks.
 final class StateEvidence {

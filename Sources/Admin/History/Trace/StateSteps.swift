@@ -2,6 +2,7 @@ import Dispatcher
 import RowQueue
 import RuleEngine
 import RuleState
+import Windows
 
 /// Follows a message into its stateful rules: from its own notes to the rows of its windows and alarms, which are recorded
 /// under ids of their own. It does I/O only through its ``StateEvidence``. [ADR-0038]

@@ -2,6 +2,7 @@ import ConfigSchema
 import Dispatcher
 import RuleEngine
 import RuleState
+import Windows
 
 /// Makes the steps of stateful rules. Each has a `cause` and a `state`, from which the dashboard makes its own sentence.
 enum StateWording {

@@ -4,6 +4,7 @@ import RowQueue
 package import RuleEngine
 package import RuleFiles
 import Sinks
+import Windows
 
 /// A rule's compiled form: what `sluice rules explain` shows.
 package struct RuleExplanation: Sendable, Encodable {

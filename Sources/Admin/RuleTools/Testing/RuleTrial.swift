@@ -4,6 +4,7 @@ import OfflineRules
 import RuleEngine
 import RuleFiles
 import Topics
+import Windows
 
 /// One test under way.
 struct RuleTrial {

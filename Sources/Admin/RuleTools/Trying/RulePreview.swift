@@ -4,6 +4,7 @@ import JSONTree
 import RuleEngine
 package import RuleFiles
 import Sinks
+import Windows
 
 /// What a draft of a rule or webhook would do with one event or a sequence of them. Nothing is sent, and randomness has the seed of inline tests.
 package struct RulePreview {

@@ -3,6 +3,7 @@ import Buffers
 package import OfflineRules
 package import RuleEngine
 package import RuleFiles
+import Windows
 
 /// A statement from the command line, to be tried without a broker.
 package struct TriedRule {

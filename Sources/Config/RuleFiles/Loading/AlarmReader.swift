@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import RuleEngine
+import Windows
 
 /// Reads `silent` or `sustained`.
 struct AlarmReader {

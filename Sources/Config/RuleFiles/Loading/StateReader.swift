@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import RuleEngine
+import Windows
 
 /// Decides whether a rule has state in the session log, and checks that its keys and its statement fit together.
 struct StateReader {

@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import RuleEngine
+import Windows
 
 /// The keys of a rule with state in the session log: `window`, `silent`, `sustained` and `state`. Beyond EMQX.
 enum StatefulFields {

@@ -69,7 +69,7 @@ extension Arena {
     }
 
     /// Ends the declarations before their bytes go away.
-    func forgetPayloads() {
+    package func forgetPayloads() {
         typedPayload.count = -1
         typedPayload.hasOpaque = false
     }

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// `silent` and `sustained`. Their deadlines are in the rule's time without its outages. [ADR-0050]

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Makes the rows of an alarm: the key's latest row, with `alert` and `since`.

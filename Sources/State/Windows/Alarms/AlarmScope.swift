@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 internal import Topics
 

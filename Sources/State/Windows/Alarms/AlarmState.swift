@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The state of an alarm's key. Times without outages are those of ``StateClock/running``.

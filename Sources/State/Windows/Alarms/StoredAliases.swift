@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// What each alias meant when an alarm's rows were stored. An edit of aliases alone keeps the fingerprint, and so the rows.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// `lag`, `latest` and the `acc_` functions. A key's state is the time of its last input, and its ``CellValues``.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The cells of one key, in the operator's arena. Each has up to `depth` values, the newest first; only `lag` uses more

@@ -1,3 +1,5 @@
+import RuleEngine
+
 /// The cell of an `acc_` function. It is stored as the list of its three properties.
 struct RunningAggregate {
     private let function: StateFunction

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// What one filter remembers, by digest. A state is the key's deadline, the filter's value, and its setting.

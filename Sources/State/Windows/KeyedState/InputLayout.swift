@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// How the values that an ``InputStatement`` gives become the key and the values of a ``StateInput``. It is stored.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// A stage of a rule's state that takes inputs.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The state of a rule's keys. Each key has one deadline, and the changes since the last checkpoint are tracked. A state

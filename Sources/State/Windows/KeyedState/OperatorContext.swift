@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// A rule's time, in milliseconds since 1970.

@@ -1,3 +1,5 @@
+package import RuleEngine
+
 internal import Buffers
 
 /// Why a rule's state does not take an input.

@@ -1,4 +1,5 @@
 package import Buffers
+import RuleEngine
 
 /// What an archive records things under: a message, a window's row, or an alarm from its timer's start to its end.
 package struct StateTraceID: BitwiseCopyable, Sendable, Hashable {

@@ -1,4 +1,5 @@
 package import Buffers
+package import RuleEngine
 
 /// The message that an input stems from. The bytes are borrowed.
 ///

@@ -1,3 +1,5 @@
+package import RuleEngine
+
 internal import Buffers
 
 /// What a rule's keys say of its state. Times are milliseconds.

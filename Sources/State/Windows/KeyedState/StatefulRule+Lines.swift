@@ -1,3 +1,5 @@
+import RuleEngine
+
 extension StatefulRule {
     /// For people: what it remembers, and the bounds.
     package var lines: [String] {

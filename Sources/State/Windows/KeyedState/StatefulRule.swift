@@ -1,4 +1,5 @@
 package import Buffers
+package import RuleEngine
 
 /// A rule whose rows come from a ``StateOperator``. Immutable, and shared by the shards and the operator. [ADR-0040]
 package final class StatefulRule: Sendable {

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// `sample`, `on_change`, `suppress` and `throttle` for the results of a ``StateOperator``. They decide as a ``RowGate``

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Moves keys from one version of a rule to another, a checkpoint's worth at a time. Neither takes inputs meanwhile. The

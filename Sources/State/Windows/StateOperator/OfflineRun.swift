@@ -1,3 +1,5 @@
+package import RuleEngine
+
 internal import Buffers
 
 /// Runs a rule without a broker and on a virtual clock: for inline tests, archived messages and previews. A stateful

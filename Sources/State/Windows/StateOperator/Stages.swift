@@ -1,3 +1,5 @@
+import RuleEngine
+
 /// The stages of one rule's state.
 struct Stages {
     /// Nil if the inputs are rows for the filters.

@@ -1,4 +1,5 @@
 package import Buffers
+package import RuleEngine
 
 /// Turns a stateful rule's inputs into results. It does no I/O and reads no clock: time comes with the inputs. Confined to
 /// one thread. [ADR-0040]

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// A rule's state, for people. Times are milliseconds since 1970.

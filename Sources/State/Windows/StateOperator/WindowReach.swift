@@ -1,3 +1,5 @@
+import RuleEngine
+
 /// How far outside a window the messages that decide its row can arrive, in milliseconds.
 package struct WindowReach: Sendable {
     /// Before its start: from a device whose clock is ahead, or in a session that has begun earlier.

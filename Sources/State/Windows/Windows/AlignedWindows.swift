@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// What the two logics of tumbling and hopping windows share.

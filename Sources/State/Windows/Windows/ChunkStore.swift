@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Lists that grow at their end, as small entries of a ``KeyStore``, so that a checkpoint has only the chunks that have

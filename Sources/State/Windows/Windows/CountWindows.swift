@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Count windows that do not overlap. A key's state is the time of its last input, and its window as one counted hop.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Adds inputs to hops, and evaluates a window over its hops. A session or a count window is one hop.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The aggregates of one key over one hop of a window:

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The lists of a hop's aggregates. An entry is a digest for a distinct count, a number for a percentile, and a time and a

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The inputs in one key's sliding or count window, oldest first. This is the key's state; the inputs are in a

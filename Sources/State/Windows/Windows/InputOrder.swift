@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Windows that need each key's inputs in order of time.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The arithmetic of the aggregates that need every value: distinct counts, percentiles and `collect`.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The hops of ``RevisedWindows``, until none of their windows takes late inputs. An entry is

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Tumbling and hopping windows with `window.revise`. A key has a day's hops or more, so each is an entry of its own, and so

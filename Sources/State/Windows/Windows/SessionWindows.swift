@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Session windows. A key's state is the end of its session unless an input extends it, and the session as one counted hop.

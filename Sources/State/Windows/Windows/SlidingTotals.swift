@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The aggregates over one key's ``InputLog``. They are derived from it, and are in no checkpoint.

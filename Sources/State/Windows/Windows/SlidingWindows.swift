@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Sliding windows, and count windows that overlap. A key's state is its ``InputLog``. [ADR-0050]

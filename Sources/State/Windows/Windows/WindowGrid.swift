@@ -1,3 +1,5 @@
+import RuleEngine
+
 /// The instants at which aligned windows begin and end, in milliseconds since 1970.
 ///
 /// Hops of up to an hour have a constant length. Longer ones follow the zone's clock: each begins when the clock first

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// The values of a window's input, in the operator's arena.

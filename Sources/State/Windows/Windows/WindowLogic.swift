@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Tumbling and hopping windows. A key's state is the end of its next window, which is its deadline, and its hops in order

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// One window of one key.

@@ -1,3 +1,5 @@
+import RuleEngine
+
 internal import Buffers
 
 /// Tells the rows of windows with an archived message from the others, and gives them their ids. A key with such a
