@@ -24,16 +24,9 @@ enum PEMCertificates {
 
     /// Reads the files that OpenSSL would: those named as by `openssl rehash`. Like OpenSSL, it skips what it cannot read.
     static func read(folder: String) -> [[UInt8]] {
-        guard let directory = opendir(folder) else { return [] }
-        defer { closedir(directory) }
-        var found: [[UInt8]] = []
-        while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) {
-                String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
-            }
-            if isHashed(name) { found += read("\(folder)/\(name)") ?? [] }
+        (FolderListing.names(in: folder) ?? []).filter(isHashed).flatMap { name -> [[UInt8]] in
+            read("\(folder)/\(name)") ?? []
         }
-        return found
     }
 
     /// As `5ed36f99.0`.

@@ -1,3 +1,4 @@
+import Buffers
 package import Glibc
 
 /// What the store asks of the file system, each call once: the seam at which tests let a disk fail.
@@ -110,19 +111,7 @@ package struct SystemFiles: FileOperations {
         return result(fsync(descriptor))
     }
 
-    package func list(_ directory: String) -> [String]? {
-        guard let stream = opendir(directory) else { return nil }
-        defer { closedir(stream) }
-        var names: [String] = []
-        while let entry = readdir(stream) {
-            let capacity = MemoryLayout.size(ofValue: entry.pointee.d_name)
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: UInt8.self, capacity: capacity) { String(cString: $0) }
-            }
-            if name != ".", name != ".." { names.append(name) }
-        }
-        return names
-    }
+    package func list(_ directory: String) -> [String]? { FolderListing.names(in: directory) }
 
     package func diskBytes(_ directory: String) -> Int {
         var status = statvfs()

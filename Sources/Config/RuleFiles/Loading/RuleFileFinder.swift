@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 import Glibc
 
@@ -104,7 +105,7 @@ package enum RuleFileFinder {
 
     /// In name order; nil when the path is no directory.
     private static func files(inDirectory path: String) -> [String]? {
-        directory(path)?.filter(isRuleFile).sorted().map { joined(path, $0) }
+        FolderListing.names(in: path)?.filter(isRuleFile).sorted().map { joined(path, $0) }
     }
 
     private static func joined(_ path: String, _ name: String) -> String {
@@ -113,7 +114,8 @@ package enum RuleFileFinder {
 
     /// - Parameter namesAll: whether files that look nothing like a rule file are named too.
     private static func skipped(inDirectory path: String, of paths: [String], namesAll: Bool) -> [ConfigProblem] {
-        (directory(path) ?? []).filter { !$0.hasPrefix(".") && !isRuleFile($0) }.sorted().compactMap { name in
+        (FolderListing.names(in: path) ?? []).filter { !$0.hasPrefix(".") && !isRuleFile($0) }.sorted().compactMap {
+            name in
             let entry = joined(path, name)
             if let below = files(inDirectory: entry) {
                 return below.isEmpty || paths.contains(entry) || paths.contains(entry + "/")
@@ -128,19 +130,5 @@ package enum RuleFileFinder {
     /// The extension may be in any letter case. Hidden files (editors' swap files, Kubernetes' `..data`) are none.
     package static func isRuleFile(_ name: String) -> Bool {
         !name.hasPrefix(".") && extensions.contains { name.lowercased().hasSuffix(".\($0)") }
-    }
-
-    /// The names in a directory; nil when it is none.
-    private static func directory(_ path: String) -> [String]? {
-        guard let handle = opendir(path) else { return nil }
-        defer { closedir(handle) }
-        var names: [String] = []
-        while let entry = readdir(handle) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) { bytes in
-                String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-            }
-            names.append(name)
-        }
-        return names
     }
 }

@@ -98,19 +98,11 @@ final class FileHandle: Sendable {
 package enum Folder {
     /// Sorted; empty if the folder is missing or is a file.
     package static func names(in path: String) throws(ArchiveError) -> [String] {
-        guard let folder = opendir(path) else {
+        guard let names = FolderListing.names(in: path) else {
             guard errno == ENOENT || errno == ENOTDIR else { throw ArchiveError(failedTo: "list \(path)") }
             return []
         }
-        defer { closedir(folder) }
-        var names: [String] = []
-        while let entry = readdir(folder) {
-            names.append(
-                String(
-                    cString: (UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0))
-                        .assumingMemoryBound(to: CChar.self)))
-        }
-        return names.filter { $0 != "." && $0 != ".." }.sorted()
+        return names.sorted()
     }
 
     /// With its parents, durably.
