@@ -39,6 +39,8 @@ FORBIDDEN = [
      "every module above it would wait for these; their users belong to AccessBackends"),
     ("Sources/MQTT/AccessBackends", [NIO], "the back ends have threads of their own"),
     ("Sources/Config/RuleFiles", [NIO], "rule files are read without a server too"),
+    ("Sources/Admin/RuleTools", [NIO], "rules are tested and tried without a server"),
+    ("Sources/Admin/OfflineRules", [NIO, FOUNDATION_NAME], "it runs for each row of an archive, and Foundation is slow"),
     ("Sources/Config/ConfigSchema", [NIO], "configuration is read without a server too"),
     ("Sources/Broker", [NIO, re.compile(r"^(CSSL|CCrypto)$")], "sockets, TLS and WebSocket belong to Listeners"),
     ("Sources/Broker/Session", [FOUNDATION_NAME], "the session is on the message path"),

@@ -1,4 +1,4 @@
-import Buffers
+import OfflineRules
 package import RuleEngine
 
 /// What evaluating a rule for one event costs, measured in this process.
@@ -41,13 +41,13 @@ extension RuleCost {
         let event = try SampleEvent(sample.columns)
         let context = EvaluationContext(node: "sluice@127.0.0.1", random: RandomSource(seed: 1))
         context.nowNanoseconds = sample.now
-        let bench = Bench(rule: rule, event: event, context: context, undefinedAs: undefinedAs)
-        let outcome = bench.evaluate()
+        let timer = EvaluationTimer(rule: rule, event: event, context: context, undefinedAs: undefinedAs)
+        let outcome = timer.evaluate()
         let arenaBytes = context.arena.used
-        let (rows, rowBytes) = rule.selectsRows ? (bench.rows.count, try bench.writeRows()) : (0, 0)
-        let count = bench.calibrate(roundLength)
-        let plain = (0..<rounds).map { _ in bench.round(count, writes: false) }.sorted()
-        let written = (0..<rounds).map { _ in bench.round(count, writes: rule.selectsRows) }.sorted()
+        let (rows, rowBytes) = rule.selectsRows ? (timer.rows.count, try timer.writeRows()) : (0, 0)
+        let count = timer.calibrate(roundLength)
+        let plain = (0..<rounds).map { _ in timer.round(count, writes: false) }.sorted()
+        let written = (0..<rounds).map { _ in timer.round(count, writes: rule.selectsRows) }.sorted()
         return RuleCost(
             nanoseconds: plain[rounds / 2], nanosecondsWithJSON: written[rounds / 2], fastest: plain[0],
             slowest: plain[rounds - 1], rounds: rounds, evaluationsPerRound: count, outcome: Self.name(outcome),
@@ -93,57 +93,5 @@ extension RuleCost {
 
     private static func nanoseconds(_ value: Double) -> String {
         value < 10_000 ? "\(Int(value.rounded())) ns" : "\(Int((value / 1000).rounded())) µs"
-    }
-}
-
-/// One rule evaluated again and again for one event.
-private struct Bench {
-    let rule: CompiledRule
-    let event: SampleEvent
-    let context: EvaluationContext
-    let undefinedAs: JSON.UndefinedEncoding
-    let rows = RowList()
-    private let output = OutputBuffer()
-
-    init(rule: CompiledRule, event: SampleEvent, context: EvaluationContext, undefinedAs: JSON.UndefinedEncoding) {
-        self.rule = rule
-        self.event = event
-        self.context = context
-        self.undefinedAs = undefinedAs
-    }
-
-    func evaluate() -> Outcome {
-        context.arena.reset()
-        rows.removeAll()
-        return rule.evaluate(event, in: context, rows: rows)
-    }
-
-    /// - Returns: the bytes of the last evaluation's rows.
-    func writeRows() throws(EvaluationError) -> Int {
-        output.truncate(to: 0)
-        for index in 0..<rows.count { try JSON.append(rows[index], to: output, undefinedAs: undefinedAs) }
-        return output.bytes.count
-    }
-
-    /// - Returns: how many evaluations take about so long.
-    func calibrate(_ length: Duration) -> Int {
-        var count = 16
-        while count < 4_000_000 {
-            let taken = round(count, writes: false) * Double(count)
-            if taken > 2_000_000 { return max(1, Int(Double(count) * (length / .nanoseconds(1)) / taken)) }
-            count *= 4
-        }
-        return count
-    }
-
-    /// - Returns: nanoseconds of one evaluation.
-    func round(_ count: Int, writes: Bool) -> Double {
-        let start = ContinuousClock.now
-        for _ in 0..<count {
-            _ = evaluate()
-            // What cannot be written was found before the measurement.
-            if writes { _ = try? writeRows() }
-        }
-        return (ContinuousClock.now - start) / .nanoseconds(1) / Double(count)
     }
 }

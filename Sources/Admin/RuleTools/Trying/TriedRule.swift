@@ -139,25 +139,8 @@ package struct TriedRule {
         guard input.isTaken(by: rule),
             refusal(of: input, at: request.nowNanoseconds) == nil
         else { return nil }
-        let (context, rows, output) = (offlineRule.makeContext(request.nowNanoseconds), RowList(), OutputBuffer())
-        let event = input.dictionary
-        let start = ContinuousClock.now
-        var times: [Duration] = []
-        repeat {
-            let before = ContinuousClock.now
-            context.arena.reset()
-            rows.removeAll()
-            output.removeAll()
-            if case .passed(let count) = rule.evaluate(event, in: context, rows: rows) {
-                for index in 0..<count
-                where (try? JSON.append(rows[index], to: output, limit: EvaluationLimits.maxRowBytes)) == nil {
-                    return nil
-                }
-            }
-            times.append(ContinuousClock.now - before)
-        } while times.count < 1000 && ContinuousClock.now - start < .milliseconds(20)
-        let (seconds, attoseconds) = times.sorted()[times.count / 2].components
-        return withExtendedLifetime(context) { Int(seconds * 1_000_000_000 + attoseconds / 1_000_000_000) }
+        let context = offlineRule.makeContext(request.nowNanoseconds)
+        return EvaluationTimer(rule: rule, event: input.dictionary, context: context).medianNanoseconds()
     }
 
     // MARK: Reasons
