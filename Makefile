@@ -30,10 +30,10 @@ EMBEDDED := EMBEDDED_FILES=$(firstword $(shell find $(EMBEDDED_PATHS) -type f | 
 UNSET := $(addprefix -u ,MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS MAKE_TERMOUT MAKE_TERMERR SHLVL OLDPWD _ \
     CONFIG FILTER PYTEST_ARGS UPDATE_CASES RULE_VECTORS JSON_SCHEMA_SUITE RELEASED PARTS RESUME SEEDS TRACE)
 SWIFT_BUILD := env $(UNSET) $(MALLOC) $(EMBEDDED) $(SWIFT) build
-RELEASE_BUILD := scripts/ordered-build.sh $(SWIFT_BUILD) -c release -debug-info-format $(DEBUG_INFO)
+RELEASE_BUILD := $(SWIFT_BUILD) -c release -debug-info-format $(DEBUG_INFO)
 ifeq ($(CI),true)
 # CI edits nothing, so it compiles whole modules. That takes less time, but is not incremental.
-QUICK_BUILD := scripts/ordered-build.sh $(SWIFT_BUILD) -debug-info-format $(DEBUG_INFO) \
+QUICK_BUILD := $(SWIFT_BUILD) -debug-info-format $(DEBUG_INFO) \
     $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo -disable-batch-mode -num-threads 2)
 else
 # A flag here would make plain `swift build` compile everything again. Flags belong in Package.swift.

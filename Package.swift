@@ -154,8 +154,8 @@ let config = [
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
             "Sinks", "TLS", "TableFiles", "Topics", "Windows", "CProtobuf",
-        ]),
-    module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"]),
+        ], unoptimised),
+    module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"], unoptimised),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
     module("Config/ConfigSchema", ["JSONTree", "CYAML"]),
 ]
@@ -375,7 +375,6 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", .upToNextMinor(from: "1.8.2")),
-        .package(url: "https://github.com/apple/swift-asn1", .upToNextMinor(from: "1.7.4")),
         .package(url: "https://github.com/apple/swift-collections", .upToNextMinor(from: "1.6.0")),
         .package(url: "https://github.com/apple/swift-http-types", .upToNextMinor(from: "1.8.0")),
         .package(url: "https://github.com/apple/swift-log", .upToNextMinor(from: "1.16.2")),
