@@ -21,6 +21,4 @@ package enum ClusterFeatures {
     package static let facts: UInt32 = 8
     /// The state has the members' intents.
     package static let intents: UInt32 = 8
-    /// Rule files may have schemas, payload declarations and validations.
-    package static let payloads: UInt32 = 8
 }

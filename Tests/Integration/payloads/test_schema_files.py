@@ -6,7 +6,7 @@ import pytest
 
 from support.api import serve
 from support.broker import Refused, run_sluice
-from support.cluster import alarms, cores, status, wait_for_nodes
+from support.cluster import alarms, cores, wait_for_nodes
 from support.waiting import wait_for
 
 STATE = 'syntax = "proto3";\npackage fleet;\nimport "fleet/common.proto";\nmessage State { Battery battery = 1; }\n'
@@ -239,16 +239,3 @@ def test_unchanged_files_stay_valid_while_another_node_renames_their_declaration
     wait_for(lambda: "rules_not_loaded" in alarms(second))
     second.write_rules("types.yaml", declaration("b"))
     wait_for(lambda: not {"rules_not_loaded", "rules_incomplete"} & set(alarms(second)))
-
-
-def test_a_cluster_at_the_level_of_0_3_refuses_declarations_until_the_level_rises(cluster, client):
-    declaration = 'payloads: {cars: {topics: "car/+", format: json, on_invalid: reject}}'
-    node = cluster("n1", config={"cluster": {"feature_level": 7}}, rules={"types.yaml": declaration})
-    assert "rules_not_loaded" in alarms(node) and "needs feature level 8" in node.output
-    with pytest.raises(Refused, match="needs feature level 8"):
-        node.ask("rules apply", "a.yaml", declaration)
-    node.terminate()
-    node.config.write_text(node.config.read_text().replace("feature_level: 7", ""))
-    node.start(60)
-    device = client(node, version=5)
-    wait_for(lambda: status(node)["feature_level"] == 8 and rejects(device))

@@ -137,7 +137,6 @@ final class ClusterRules: RuleSource {
         let occasion: RuleFileComparison.Occasion = again ? .reloadCommand : isKnown ? .resubmission : .filesChanged
         let hasNothing = sources.isEmpty && cluster.rules.bundles[options.nodeName] == nil
         guard !hasNothing, occasion != .resubmission || comparison.needsResubmission else { return }
-        try RuleFeatures.requireLevel(of: sources, follower)
         try commit(sources, comparison.submission(of: objects, on: occasion), hash: hash)
     }
 
@@ -202,24 +201,19 @@ final class ClusterRules: RuleSource {
 
     /// So that no client is accepted, and no other cluster is joined, before the rules that were applied without a cluster run.
     private func awaitImport() {
-        guard let local = current.withLock({ $0.standalone }) else { return }
-        do throws(ControlError) { try follower.requireFeatureLevel(Self.featureLevel(toImport: local)) } catch {
+        guard current.withLock({ $0.standalone != nil }) else { return }
+        do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.managementAPI) } catch {
             logger.warning(
                 "The rules that were applied without a cluster are not active yet.", metadata: ["error": "\(error)"])
         }
         importStandaloneRules(into: meta.state)
     }
 
-    private static func featureLevel(toImport local: MetaState) -> UInt32 {
-        local.rules.bundles.values.map { RuleFeatures.level(of: SubmittedRuleFiles.sources(of: $0, in: local)) }
-            .reduce(ClusterFeatures.managementAPI, max)
-    }
-
     /// A standalone node that gets a `cluster` section brings its applied and API-made rules into the cluster that it founds.
     private func importStandaloneRules(into cluster: MetaState) {
         guard let local = current.withLock({ $0.standalone }), cluster.isMember(options.nodeName) else { return }
         let path = LocalRuleStore.path(in: options.sinks.dataDirectory)
-        guard cluster.members.count > 1 || cluster.featureLevel >= Self.featureLevel(toImport: local) else { return }
+        guard cluster.members.count > 1 || cluster.featureLevel >= ClusterFeatures.managementAPI else { return }
         current.withLock { $0.standalone = nil }
         do {
             for (owner, bundle) in local.rules.bundles where cluster.rules.bundles[owner] != bundle {

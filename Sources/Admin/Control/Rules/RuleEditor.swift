@@ -80,7 +80,6 @@ package final class RuleEditor: Sendable {
     package func apply(_ files: [RuleFileContent], _ options: ApplyOptions) throws(ControlError) -> Applied {
         try retrying { state throws(ControlError) in
             let plan = try RuleApplication(files, options, to: state, compiler)
-            try requireFeatureLevel(for: plan.commit)
             var applied = plan.result
             applied.backlog = installer.active.preview { installer.compile(plan.outcome).loaded }
             guard !options.isDryRun else { return applied }
@@ -126,17 +125,8 @@ package final class RuleEditor: Sendable {
         var editor = ObjectEditor(before)
         try edit(&editor)
         let objects = try editor.objects.check(against: before, apiOptions(in: state))
-        let change = RuleCommit(
+        return RuleCommit(
             owner: RuleOwner.api, files: editor.objects.files, objects: objects, expected: state.rules.number, by: by)
-        try requireFeatureLevel(for: change)
-        return change
-    }
-
-    private func requireFeatureLevel(for change: RuleCommit) throws(ControlError) {
-        do throws(MetaFailure) {
-            try RuleFeatures.requireLevel(
-                of: change.files.map(\.source), follower, showsFiles: change.owner != RuleOwner.api)
-        } catch { throw ControlError(error) }
     }
 
     /// Objects of the API may use all active tables, schemas and payload declarations.

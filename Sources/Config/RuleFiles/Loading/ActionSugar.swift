@@ -24,14 +24,6 @@ enum ActionSugar {
         SinkRegistry.all.filter(\.hasInlineForm).flatMap { $0.aliases + [$0.name] }
     private static let forms = ["use", "function"] + inlineForms + ["republish", "console"]
 
-    /// The types of the actions that the rule defines in place.
-    static func inlineTypes(ofRule rule: YAMLNode) -> [String] {
-        guard let uses = rule["actions"] else { return [] }
-        return (uses.items ?? [uses]).flatMap { $0.entries ?? [] }.compactMap {
-            SinkRegistry.type(named: $0.name)?.name
-        }
-    }
-
     /// Takes the `name` out of an inline action, where it stands beside its form or inside it.
     static func removingName(from node: YAMLNode) -> (rest: YAMLNode, removed: YAMLNode?) {
         guard let form = inlineForms.first(where: { node.entry($0) != nil }) else { return (node, nil) }

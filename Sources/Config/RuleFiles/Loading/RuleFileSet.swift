@@ -10,8 +10,6 @@ package struct RuleIndexEntry: Sendable, Equatable {
     package var hash: UInt64
     package var file: String
     package var line: Int
-    /// The type of an action, a connector or a source, or those of a rule's inline actions.
-    package var types: [String] = []
 }
 
 package enum RuleIndex {
@@ -39,8 +37,7 @@ package enum RuleIndex {
                 if says.contains("${var:") { text += "\n\(variables)" }
                 return RuleIndexEntry(
                     id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: text.fnv1a,
-                    file: object.key.source.name, line: object.key.start.line,
-                    types: object.type.isEmpty ? ActionSugar.inlineTypes(ofRule: rest) : [object.type])
+                    file: object.key.source.name, line: object.key.start.line)
             }
     }
 

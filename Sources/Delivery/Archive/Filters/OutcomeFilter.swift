@@ -17,20 +17,15 @@ package struct OutcomeFilter: Sendable, Codable {
 }
 
 /// Tests the lines of trace files in place. An outcome is the first step of its record.
-package struct OutcomeMatcher {
+struct OutcomeMatcher {
     private let action: [UInt8]
     private let results: [[UInt8]]
     private let statuses: Set<Int>?
 
-    package init(_ filter: OutcomeFilter) {
+    init(_ filter: OutcomeFilter) {
         action = ArchiveRow.escaped(filter.action)
         results = filter.results.map(ArchiveRow.escaped)
         statuses = filter.statuses.map(Set.init)
-    }
-
-    package func matches(json: String) -> Bool {
-        var json = json
-        return json.withUTF8 { matches(Bytes($0)) }
     }
 
     func matches(_ line: Bytes) -> Bool {
