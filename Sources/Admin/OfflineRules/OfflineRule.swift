@@ -1,4 +1,5 @@
 package import RuleEngine
+package import Windows
 
 /// A statement with all that it needs to run without a broker.
 package struct OfflineRule {
