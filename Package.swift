@@ -78,8 +78,8 @@ func cTarget(_ name: String, linking: [LinkerSetting]? = nil) -> Target {
     .target(name: name, path: "Sources/Base/System/\(name)", linkerSettings: linking)
 }
 
-// The groups are the folders of Sources; docs/ARCHITECTURE.md has their diagram. Each list names exactly the modules that
-// the sources import, which `make check-imports` checks.
+// The groups are the folders of Sources; docs/ARCHITECTURE.md has their diagram. A module imports only what its list
+// names, which `make check-imports` checks.
 
 let commandLine = [
     program(

@@ -51,6 +51,8 @@ FORBIDDEN = [
     ("Sources/Broker/Delivery", [FOUNDATION_NAME], "it is on the message path"),
     ("Sources/Broker/Lifecycle", [FOUNDATION_NAME], "it is on the message path"),
 ]
+# Module -> what it must not depend on, even indirectly. [ADR-0062]
+INDEPENDENT = {"Broker": {"Sinks", "RuleFiles", "Archive", "HTTPClient", "MQTTClient", "PostgreSQL", "MySQL", "Redis"}}
 
 IMPORT = re.compile(
     r"^\s*(?:@(?P<attribute>\w+)(?:\([^)]*\))?\s+)*(?:(?:public|package|internal|fileprivate|private)\s+)?"
@@ -72,16 +74,22 @@ def dependency_name(dependency: dict) -> str:
     return next(iter(dependency.values()))[0]
 
 
+def all_dependencies(name: str, targets: dict[str, dict]) -> set[str]:
+    names: set[str] = set()
+    todo = [name]
+    while todo:
+        below = targets.get(todo.pop(), {"dependencies": []})["dependencies"]
+        new = {dependency_name(dependency) for dependency in below} - names
+        names |= new
+        todo += new
+    return names
+
+
 def allowed_imports(target: dict, targets: dict[str, dict]) -> set[str]:
     """A source target may import its direct dependencies; a test target also what those stand on."""
     names = {dependency_name(dependency) for dependency in target["dependencies"]}
     if target["type"] == "test":
-        todo = list(names)
-        while todo:
-            below = targets.get(todo.pop(), {"dependencies": []})["dependencies"]
-            new = {dependency_name(dependency) for dependency in below} - names
-            names |= new
-            todo += new
+        names = all_dependencies(target["name"], targets)
     return names | TOOLCHAIN | FOUNDATION | {target["name"]}
 
 
@@ -101,6 +109,9 @@ def imports(file: Path):
 
 def problems(description: dict):
     targets = {target["name"]: target for target in description["targets"]}
+    for name, others in INDEPENDENT.items():
+        for other in sorted(others & all_dependencies(name, targets)):
+            yield "Package.swift", 1, f"{name} must not depend on {other}, even indirectly"
     for target in targets.values():
         if target["type"] == "system":
             continue
