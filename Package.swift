@@ -97,17 +97,12 @@ let commandLine = [
 
 let admin = [
     module(
-        "Admin/RuleTools",
+        "Admin/Management",
         [
-            "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "OfflineRules", "RowQueue", "RuleEngine",
-            "RuleFiles", "Sinks", "TableFiles", "Topics", "Windows",
-        ], unoptimised),
-    module("Admin/OfflineRules", ["Archive", "Buffers", "RuleEngine", "Topics", "Windows", "CZlib"]),
-    module(
-        "Admin/RuleSets",
-        [
-            "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue", "RuleEngine",
-            "RuleFiles", "RuleState", "Sinks", "Windows", log,
+            "Access", "Archive", "Broker", "Buffers", "Compression", "ConfigSchema", "Control", "Cryptography",
+            "DashboardAssets", "HTTPClient", "History", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "TLS",
+            "TLSChannel", log, nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
+            .product(name: "HummingbirdCore", package: "hummingbird"),
         ], unoptimised),
     module(
         "Admin/History",
@@ -117,14 +112,6 @@ let admin = [
             "RuleTools", "Sinks", "Storage", "Topics", "Windows", log,
         ], unoptimised),
     module(
-        "Admin/Management",
-        [
-            "Access", "Archive", "Broker", "Buffers", "Compression", "ConfigSchema", "Control", "Cryptography",
-            "DashboardAssets", "HTTPClient", "History", "JSONTree", "Listeners", "NodeConfig", "RuleFiles", "TLS",
-            "TLSChannel", log, nioCore, nioHTTP, nioPosix, .product(name: "HTTPTypes", package: "swift-http-types"),
-            .product(name: "HummingbirdCore", package: "hummingbird"),
-        ], unoptimised),
-    module(
         "Admin/Control",
         [
             "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
@@ -132,6 +119,19 @@ let admin = [
             "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools", "Sinks", "Storage", "TLS", "Topics",
             "Windows", "CLinux", deque, log,
         ], unoptimised),
+    module(
+        "Admin/RuleSets",
+        [
+            "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue", "RuleEngine",
+            "RuleFiles", "RuleState", "Sinks", "Windows", log,
+        ], unoptimised),
+    module(
+        "Admin/RuleTools",
+        [
+            "Archive", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "OfflineRules", "RowQueue", "RuleEngine",
+            "RuleFiles", "Sinks", "TableFiles", "Topics", "Windows",
+        ], unoptimised),
+    module("Admin/OfflineRules", ["Archive", "Buffers", "RuleEngine", "Topics", "Windows", "CZlib"]),
     module(
         "Admin/Setup",
         ["Access", "AccessBackends", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CSSL"],
@@ -148,13 +148,13 @@ let admin = [
 ]
 
 let config = [
-    module("Config/TableFiles", ["Buffers", "ConfigSchema", "RuleEngine"]),
     module(
         "Config/RuleFiles",
         [
             "Archive", "Buffers", "Compression", "ConfigSchema", "Dispatcher", "JSONTree", "RowQueue", "RuleEngine",
             "Sinks", "TLS", "TableFiles", "Topics", "Windows", "CProtobuf",
         ], unoptimised),
+    module("Config/TableFiles", ["Buffers", "ConfigSchema", "RuleEngine"]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"], unoptimised),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
     module("Config/ConfigSchema", ["JSONTree", "CYAML"]),
@@ -172,16 +172,16 @@ let broker = [
 
 let mqtt = [
     module(
-        "MQTT/AccessBackends",
-        [
-            "Access", "Buffers", "ConfigSchema", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL", "Redis", "RuleEngine",
-            "SQLSyntax", log,
-        ]),
-    module(
         "MQTT/Listeners",
         [
             "Access", "Buffers", "ConfigSchema", "Cryptography", "NodeConfig", "TLS", "CLinux", log, nioCore, nioHTTP,
             .product(name: "NIOEmbedded", package: "swift-nio"),
+        ]),
+    module(
+        "MQTT/AccessBackends",
+        [
+            "Access", "Buffers", "ConfigSchema", "HTTPClient", "JSONTree", "MySQL", "PostgreSQL", "Redis", "RuleEngine",
+            "SQLSyntax", log,
         ]),
     module(
         "MQTT/Access",
@@ -196,8 +196,8 @@ let mqtt = [
 let ruleEngine = [module("RuleEngine", ["Buffers", "Compression", "Topics", "CBytes", "CCrypto", "CJQ", "CPCRE2"])]
 
 let state = [
-    module("State/Windows", ["Buffers", "RuleEngine", "Topics"]),
     module("State/RuleState", ["Buffers", "RowQueue", "RuleEngine", "Storage", "Windows", log]),
+    module("State/Windows", ["Buffers", "RuleEngine", "Topics"]),
 ]
 
 let sinks = [
@@ -212,19 +212,18 @@ let sinks = [
 
 let delivery = [
     module(
-        "Delivery/Archive",
-        ["Buffers", "Cryptography", "HTTPClient", "RowQueue", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
-    module(
         "Delivery/Dispatcher",
         [
             "Buffers", "ConfigSchema", "MQTTCodec", "Problems", "RowQueue", "RuleEngine", "Storage", "Windows",
             "CLinux", deque, heap, log,
         ]),
+    module(
+        "Delivery/Archive",
+        ["Buffers", "Cryptography", "HTTPClient", "RowQueue", "RuleEngine", "Topics", "CUnistring", "CZlib", "CZstd"]),
     module("Delivery/RowQueue", ["Buffers", "Problems", "Storage"]),
 ]
 
 let clients = [
-    module("Clients/SQLSyntax", []),
     module("Clients/HTTPClient", ["Buffers", "CCurl", "CLinux"]),
     module(
         "Clients/MQTTClient",
@@ -232,22 +231,23 @@ let clients = [
             "Buffers", "MQTTCodec", "TLS", "TLSChannel", nioCore, nioHTTP, nioPosix,
             .product(name: "NIOWebSocket", package: "swift-nio"),
         ]),
-    module("Clients/MySQL", ["Buffers", "ConfigSchema", "CMariaDB"]),
     module("Clients/PostgreSQL", ["Buffers", "ConfigSchema", "CPostgreSQL"]),
+    module("Clients/MySQL", ["Buffers", "ConfigSchema", "CMariaDB"]),
     module("Clients/Redis", ["Buffers", "ConfigSchema", "TLS", "CHiredis"]),
+    module("Clients/SQLSyntax", []),
 ]
 
 let cluster = [
     module(
-        "Cluster/Mesh",
-        ["Buffers", "Consensus", "Cryptography", "TLS", "TLSChannel", "Topics", deque, log, nioCore, nioPosix]),
+        "Cluster/Replication",
+        ["Buffers", "Consensus", "Membership", "Mesh", "RowQueue", "Sessions", "Storage", deque, log]),
+    module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
     module(
         "Cluster/Membership", ["Buffers", "Consensus", "Cryptography", "Mesh", "Storage", "CCRC32C", "CResolver", log],
         unoptimised),
     module(
-        "Cluster/Replication",
-        ["Buffers", "Consensus", "Membership", "Mesh", "RowQueue", "Sessions", "Storage", deque, log]),
-    module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
+        "Cluster/Mesh",
+        ["Buffers", "Consensus", "Cryptography", "TLS", "TLSChannel", "Topics", deque, log, nioCore, nioPosix]),
     module(
         "Cluster/Consensus", ["Buffers", "Storage", "CCRC32C", "CRaft", deque, log],
         linking: [.unsafeFlags(["-L\(raftFolder)/lib"]), .linkedLibrary("raft")]),
@@ -255,11 +255,11 @@ let cluster = [
 
 let base = [
     module("Base/Problems", ["Buffers"], unoptimised),
-    module("Base/Compression", ["Buffers", "CZlib"]),
     module("Base/Storage", ["Buffers", "CCRC32C"]),
     module("Base/TLSChannel", ["Buffers", "TLS", nioCore]),
     module("Base/TLS", ["Buffers", "CSSL"]),
     module("Base/Cryptography", ["CCrypto"]),
+    module("Base/Compression", ["Buffers", "CZlib"]),
     module("Base/JSONTree", []),
     module("Base/Buffers", ["CBytes"]),
     module("Base/Assertions", ["CAssertions"]),
@@ -340,11 +340,14 @@ let testsAndBenchmarks = [
             "Buffers", "ClusterSimulation", "Consensus", "Membership", "Mesh", "TLS", "TLSChannel", "Topics", log,
             nioCore, nioPosix,
         ]),
+    tests("CompressionTests", ["Buffers", "Compression"]),
     tests("ConfigSchemaTests", ["AccessBackends", "ConfigSchema", "NodeConfig"]),
     tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
     tests("CryptographyTests", ["Cryptography"]),
     tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),
     tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
+    tests("ProblemsTests", ["Problems"]),
+    tests("RowQueueTests", ["Buffers", "RowQueue", "Storage"]),
     tests("RuleEngineTests", ["Buffers", "Dispatcher", "RowQueue", "RuleEngine", "Sinks", "Windows", "CZlib"]),
     tests(
         "RuleFilesTests",
@@ -352,9 +355,6 @@ let testsAndBenchmarks = [
             "Access", "Archive", "Buffers", "ConfigSchema", "Dispatcher", "EMQXImport", "EMQXSyntax", "HTTPClient",
             "JSONTree", "OfflineRules", "RuleEngine", "RuleFiles", "RuleTools", "Sinks",
         ]),
-    tests("CompressionTests", ["Buffers", "Compression"]),
-    tests("ProblemsTests", ["Problems"]),
-    tests("RowQueueTests", ["Buffers", "RowQueue", "Storage"]),
     tests("SessionsTests", ["Buffers", "RowQueue", "Sessions", "Storage"]),
     tests("SinksTests", ["Buffers", "Dispatcher", "HTTPClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
     tests("StorageTests", ["Buffers", "Storage", "CCRC32C"]),
