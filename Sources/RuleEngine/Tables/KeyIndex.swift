@@ -1,4 +1,5 @@
 package import Buffers
+import Glibc
 
 /// Bytes by key, in numbered slots. A key and its state share one allocation. Changes are confined to one thread.
 package final class KeyIndex {
