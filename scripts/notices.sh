@@ -16,9 +16,10 @@ install -D -m 644 LICENSE "$folder/copyright"
 # The Swift packages whose objects are in the linker's list, and the libraries that those modules bundle.
 checkouts=$build/../../checkouts
 modules=$(grep -oE '[^/]+\.build/' "$build/sluice.product/Objects.LinkFileList" | sed 's|\.build/$||' | sort -u)
+manifest=$(tr -d ' \n' <Package.swift)
 for module in $modules; do
-    [[ ! -d Sources/$module && ! -d Sources/Base/System/$module ]] || continue
-    ! compgen -G "Sources/*/$module" >/dev/null || continue
+    # This package's own targets.
+    ! grep -qE "(module|program|library|cTarget)\(\"([A-Za-z]+/)?$module\"" <<<"$manifest" || continue
     source=$(find -H "$checkouts" -mindepth 3 -maxdepth 3 -type d -path "*/Sources/$module" -print -quit)
     [[ -n $source ]] || { echo "notices: no package in $checkouts has the module $module" >&2 && exit 1; }
     package=${source%/Sources/*}

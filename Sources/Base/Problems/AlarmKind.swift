@@ -35,7 +35,7 @@ package struct AlarmKind: Sendable, Hashable {
     package let title: Translated
     /// In English for the manual, as Markdown. In Chinese for the dashboard, which shows it above the English message.
     package let meaning: Translated
-    /// The minutes after its last occurrence at which the alarm ends; nil if it ends with its cause.
+    /// For the manual: the minutes after its last occurrence at which its owner ends the alarm; nil if it ends with its cause.
     package let quietMinutes: Int?
     /// For an alarm that has no next step of its own.
     package let remedy: String

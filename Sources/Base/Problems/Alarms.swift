@@ -9,9 +9,9 @@ package enum Alarms {
     package static let actions = Actions()
     package static let archives = Archives()
 
-    /// The sections of the manual's table.
+    /// The sections of the manual's table. Those whose alarms report lost data come first.
     package static var groups: [(title: String, kinds: [AlarmKind])] {
-        let groups: [Any] = [cluster, storage, clients, rules, actions, archives]
+        let groups: [Any] = [cluster, storage, actions, clients, rules, archives]
         return groups.map { group in
             (
                 "\(type(of: group))",

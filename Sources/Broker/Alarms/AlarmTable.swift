@@ -39,6 +39,7 @@ package final class AlarmTable: Sendable {
     /// - Returns: false when it was active, or when too many are.
     @discardableResult
     package func activate(_ problem: Problem) -> Bool {
+        assert(problem.id.kind.subject == nil || problem.id.subject != nil, "The alarm's name has its subject.")
         let now = clock()
         var problem = problem
         problem.cause = ShortForm.naming(problem.cause)

@@ -68,7 +68,8 @@ struct RedisSinkType: SinkType {
             // Each answer to WAIT is progress for the transfer.
             let timeout = min(1000, max(1, Int64(timeouts.answer / 3 / .milliseconds(1))))
             let alarm = Alarms.actions.redisReplication
-            let report = { (cause: String?) in setAlarm(alarm.id(of: id), cause.map { alarm((action: id, cause: $0)) })
+            let report = { (cause: String?) in
+                setAlarm(alarm.id(of: id), cause.map { alarm((action: id, cause: $0)) })
             }
             let replicaWait = waits ? ReplicaWait(timeout: timeout, setAlarm: report) : nil
             return RedisWriter(server, renderer, keepsOrder: keepsOrder, replicaWait, timeouts, poller, logger)

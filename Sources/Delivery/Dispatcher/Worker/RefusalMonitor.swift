@@ -10,6 +10,7 @@ struct RefusalMonitor {
     private(set) var problem: QueueHealth.Problem?
     /// Rows that were refused alone, and whose batch is still being halved.
     private var pendingRows = 0
+    private var lastAnswer = ""
 
     /// - Returns: whether ``problem`` has changed.
     mutating func note(_ report: DeliveryScheduler.Report, sink: String, _ logger: Logger) -> Bool {
@@ -42,10 +43,12 @@ struct RefusalMonitor {
         guard rows + pendingRows >= Self.alarmThreshold else { return false }
         if problem == nil {
             logger.warning("The receiver refuses every row.", metadata: ["sink.reason": "\(reason)"])
+        } else if reason == lastAnswer {
+            return false
         }
-        let known = problem
+        lastAnswer = reason
         problem = QueueHealth.Problem(
             Alarms.actions.rowsRefused, (action: sink, lastAnswer: reason), flag: "refusing rows")
-        return problem != known
+        return true
     }
 }
