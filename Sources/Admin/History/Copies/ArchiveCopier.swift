@@ -204,8 +204,3 @@ final class ArchiveCopier: Sendable {
         return try CopyReceiver(archive.store).receive(chunk)
     }
 }
-
-extension MetaState {
-    /// The cores that vote once all have caught up. Unlike the Raft log's voters, a replicant knows it too.
-    var plannedVoters: Int { min(members.values.count { $0.role == .core }, MembershipPlan.voterLimit) }
-}

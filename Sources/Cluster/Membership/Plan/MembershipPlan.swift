@@ -167,3 +167,8 @@ package struct MembershipPlan: Sendable {
         return level > state.featureLevel ? level : nil
     }
 }
+
+extension MetaState {
+    /// The cores that vote once all have caught up. Unlike the Raft log's voters, a replicant knows it too.
+    package var plannedVoters: Int { min(members.values.count { $0.role == .core }, MembershipPlan.voterLimit) }
+}
