@@ -1,4 +1,5 @@
 /// The functions that need a rule's state. Their names ignore case, and are part of the fingerprints of stored state.
+@usableFromInline
 package enum StateFunction: String, Sendable {
     enum Role {
         /// It is called in GROUP BY.
@@ -74,4 +75,13 @@ package enum StateFunction: String, Sendable {
         }
         _ = try Operators.double(rawValue, value)
     }
+}
+
+// Windows compares functions for each input. From another module, the synthesized operators would compare the raw values.
+extension StateFunction {
+    @inlinable package static func == (one: StateFunction, other: StateFunction) -> Bool {
+        unsafeBitCast(one, to: UInt8.self) == unsafeBitCast(other, to: UInt8.self)
+    }
+
+    @inlinable package static func != (one: StateFunction, other: StateFunction) -> Bool { !(one == other) }
 }

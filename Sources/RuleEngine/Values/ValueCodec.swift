@@ -1,6 +1,7 @@
-package import Buffers
+public import Buffers
 
 /// Values as bytes, for what is stored. Equal values of equal types have equal bytes. The layout never changes.
+@usableFromInline
 package enum ValueCodec {
     package static func append(_ value: Value, to output: OutputBuffer) {
         output.append(value.kind.rawValue)
@@ -111,24 +112,24 @@ package enum ValueCodec {
         return values
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     package static func append(text: Bytes, to output: OutputBuffer) {
         append(count: text.count, to: output)
         output.append(text)
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     package static func text(_ input: inout StoredReader) -> Bytes { input.take(count(&input)) }
 
     /// One byte below 255.
-    @inline(__always)
-    private static func append(count: Int, to output: OutputBuffer) {
+    @inlinable @inline(__always)
+    static func append(count: Int, to output: OutputBuffer) {
         output.append(UInt8(clamping: count))
         if count >= 255 { output.append(littleEndian: UInt32(count)) }
     }
 
-    @inline(__always)
-    private static func count(_ input: inout StoredReader) -> Int {
+    @inlinable @inline(__always)
+    static func count(_ input: inout StoredReader) -> Int {
         let short = input.byte()
         return short < 255 ? Int(short) : Int(input.integer(UInt32.self))
     }
@@ -140,7 +141,7 @@ package enum ValueCodec {
 
 extension OutputBuffer {
     /// Appends what `body` appends, as `append(counted:)` would.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func appendCounted<Failure>(_ body: () throws(Failure) -> Void) throws(Failure) {
         let mark = count
         append(littleEndian: 0 as UInt32)
