@@ -83,7 +83,7 @@ package final class ActiveRules: Sendable {
     }
 
     package let runtime: SinkRuntime
-    private let node: RuleHost
+    private let host: RuleHost
     private let sources: SourceService
     private let rowSizes: RowSizeCheck
     package let environment: SinkEnvironment
@@ -92,15 +92,16 @@ package final class ActiveRules: Sendable {
     private let state = Mutex(State())
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
-        node = RuleHost(broker, deadLetters: options.deadLetters)
+        host = RuleHost(broker)
+        host.supervise(deadLetters: options.deadLetters)
         adapt = options.adapt
         self.logger = logger
-        sources = SourceService(node, runtime: broker.runtime, logger: logger)
-        broker.stopSources { [sources] in sources.stop() }
-        rowSizes = RowSizeCheck(maxPacketSize: node.maxPacketSize, logger: logger)
+        sources = SourceService(host, runtime: broker.runtime, logger: logger)
+        broker.onClosingClients { [sources] in sources.stop() }
+        rowSizes = RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger)
         rowSizes.check(options.deadLetters)
         runtime = SinkRuntime(
-            queues: node.queues, publish: node.publisher,
+            queues: host.queues, publish: host.publisher,
             poller: broker.hasThreads ? nil : NoPoller(),
             logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
@@ -131,13 +132,13 @@ package final class ActiveRules: Sendable {
         try state.withLock { state in
             Result { () throws(SinkFailure) in
                 var changes = Changes()
-                if loaded.definition.rules.contains(where: { $0.state != nil }) { try node.activator.prepareState() }
+                if loaded.definition.rules.contains(where: { $0.state != nil }) { try host.activator.prepareState() }
                 let plan = plan(loaded, generation, reusing: state.plan)
                 let sinks = try prepare(plan, &state.prepared, mayFail, &changes.failures)
                 var manifest = plan.manifest
                 let version = RuleSetVersion(clusterID: manifest.clusterID, generation: manifest.generation)
                 let outline = Self.outline(of: loaded)
-                node.activator.drainRemovedRules(before: outline, version)
+                host.activator.drainRemovedRules(before: outline, version)
                 manifest.time = runtime.queues.runtime.read().wall
                 changes.backlog = runtime.queues.preview(manifest)
                 let bridges = BridgePlan(loaded.definition).sessions
@@ -157,15 +158,15 @@ package final class ActiveRules: Sendable {
                 state.rules = RuleBuilder(
                     loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs,
                     letters: runtime.queues.deadLetters.rules
-                ) { [log = node.state.log] in StateChannel($0, version: version, log: log) }
+                ) { [log = host.state.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
-                node.activator.activate(
+                host.activator.activate(
                     state.rules, validations: loaded.definition.validations,
                     generation: generation.map { Int($0.number) } ?? state.installs, of: outline, version,
                     installed: { installation.confirmEdits() }, drained: { installation.confirm() })
                 sources.install(
                     loaded.definition.sources, bridges, sinks: runtime, dataDirectory: environment.dataDirectory)
-                node.certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
+                host.certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
                 for change in changes.backlog {
                     logger.notice(
                         "A rule change affects queued rows.", metadata: ["sink.change": "\(change.description)"]
@@ -228,7 +229,7 @@ package final class ActiveRules: Sendable {
     // MARK: Status
 
     /// Makes the counters include every message that was acknowledged before the call. Blocks for a tick of each shard.
-    package func settle() { node.settle() }
+    package func settle() { host.settle() }
 
     package var undelivered: Undelivered {
         settle()
@@ -251,25 +252,25 @@ package final class ActiveRules: Sendable {
     package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }
 
     /// By rule, what a trace record has for its SQL.
-    package var sqlVersions: [String: String] { node.sqlVersions }
+    package var sqlVersions: [String: String] { host.sqlVersions }
 
     /// Blocks.
     /// - Returns: nil unless this node leads the session log.
     package func stateStatus(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
-        node.state.status(of: ruleID, key: key, limit: limit)
+        host.state.status(of: ruleID, key: key, limit: limit)
     }
 
     /// Blocks. See ``StateService/place(of:isMessage:in:)``.
     package func statePlace(of id: StateTraceID, isMessage: Bool, in ruleID: String) -> StatePlace? {
-        node.state.place(of: id, isMessage: isMessage, in: ruleID)
+        host.state.place(of: id, isMessage: isMessage, in: ruleID)
     }
 
     /// Blocks. See ``StateService/forget(_:of:)``.
-    package func forget(_ key: String, of ruleID: String) -> ForgetOutcome { node.state.forget(key, of: ruleID) }
+    package func forget(_ key: String, of ruleID: String) -> ForgetOutcome { host.state.forget(key, of: ruleID) }
 
     /// In the order of the files.
-    package var ruleStatuses: [RuleStatus] { node.ruleStatuses }
+    package var ruleStatuses: [RuleStatus] { host.ruleStatuses }
 
     /// The declarations, and then the validations.
-    package var checkStatuses: [CheckStatus] { node.checkStatuses }
+    package var checkStatuses: [CheckStatus] { host.checkStatuses }
 }

@@ -30,13 +30,13 @@ final class SourceService: Sendable {
     }
 
     let sessions = MQTTSessions()
-    private let node: RuleHost
+    private let host: RuleHost
     private let runtime: any Runtime
     private let logger: Logger
     private let state = Mutex(State())
 
-    init(_ node: RuleHost, runtime: any Runtime, logger: Logger) {
-        self.node = node
+    init(_ host: RuleHost, runtime: any Runtime, logger: Logger) {
+        self.host = host
         self.runtime = runtime
         self.logger = logger
     }
@@ -61,7 +61,7 @@ final class SourceService: Sendable {
             state.history = history
             let router =
                 state.router
-                ?? node.makeSourceHost(sinks: sinks, nodeInstance: history.instance, logger: logger)
+                ?? host.makeSourceHost(sinks: sinks, nodeInstance: history.instance, logger: logger)
             state.router = router
             sessions.install(plans, host: router, filters: history.filters(of:))
         }
@@ -77,7 +77,7 @@ final class SourceService: Sendable {
 
     /// The sources that some node connects, and that have a client certificate.
     var certificateUsers: [CertificateUser] {
-        let read = node.readers
+        let read = host.readers
         return state.withLock { $0.definitions }.filter { $0.source.isEnabled && read[$0.id] != nil }.compactMap {
             definition in
             definition.source.clientCertificateFile.map { CertificateUser("source:\(definition.id)", .file($0)) }
@@ -86,7 +86,7 @@ final class SourceService: Sendable {
 
     /// By id.
     var statuses: [SourceStatus] {
-        let read = node.readers
+        let read = host.readers
         return state.withLock { $0.definitions }.sorted { $0.id < $1.id }.map { definition in
             let status = sessions.status(ofSource: definition.id)
             let stop =

@@ -194,7 +194,7 @@ package final class BrokerNode: @unchecked Sendable {
     // MARK: Stop
 
     /// - Parameter stop: disconnects the sources, before the clients are closed. It may block for some seconds.
-    package func stopSources(with stop: @escaping @Sendable () -> Void) { sourceStop.withLock { $0 = stop } }
+    package func onClosingClients(_ stop: @escaping @Sendable () -> Void) { sourceStop.withLock { $0 = stop } }
 
     /// Takes no more connections, says goodbye to the clients there are, and publishes their wills. With a mesh it comes before the mesh's
     /// end, so that other nodes get these; ``stop()`` does it where it was not done. Blocks for at most some seconds.

@@ -5,10 +5,10 @@ import RuleEngine
 
 /// Connects the sinks' dead letters to the node's limits and alarms.
 enum DeadLetterOutlets {
-    static func apply(_ limits: DeadLetterSettings, to node: NodeCore) {
-        node.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: node.maxPacketSize)
-        node.queues.deadLetters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) {
-            [alarms = node.alarms] losses in
+    static func apply(_ limits: DeadLetterSettings, to letters: DeadLetterQueue, maxPacketSize: Int, alarms: AlarmTable)
+    {
+        letters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: maxPacketSize)
+        letters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) { losses in
             let alarm = Alarms.actions.deadLettersDropped
             let problem = losses.map {
                 alarm(

@@ -16,8 +16,7 @@ package struct RuleHost: Sendable {
     private let alarms: AlarmTable
     private let sourceLog: SharedRowLog?
 
-    /// Also connects the queues and their dead letters to the node's alarms.
-    package init(_ broker: BrokerNode, deadLetters: DeadLetterSettings) {
+    package init(_ broker: BrokerNode) {
         let node = broker.core
         activator = RuleActivator(node)
         queues = node.queues
@@ -27,8 +26,12 @@ package struct RuleHost: Sendable {
         distributor = node.rules
         alarms = node.alarms
         sourceLog = node.sourceLog
-        DeadLetterOutlets.apply(deadLetters, to: node)
-        node.queues.observeAlarms(SinkAlarms(node.alarms).update)
+    }
+
+    /// Applies the dead letters' limits, and connects the queues to the node's alarms. Call it once.
+    package func supervise(deadLetters limits: DeadLetterSettings) {
+        DeadLetterOutlets.apply(limits, to: queues.deadLetters, maxPacketSize: maxPacketSize, alarms: alarms)
+        queues.observeAlarms(SinkAlarms(alarms).update)
     }
 
     /// Publishes the sinks' replies and dead letters.

@@ -39,7 +39,8 @@ final class Shard: @unchecked Sendable {
     let review: AccessReview
     private let resumes: ResumeReview
     let handlers: PacketHandlers
-    /// Nil without storage, like the next five.
+
+    // A node without storage has none of these roles.
     let persistence: (any PersistenceLifecycle)?
     let commits: (any CommitOrdering)?
     let storage: (any StorageStatus)?
