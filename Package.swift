@@ -115,9 +115,9 @@ let admin = [
         "Admin/Control",
         [
             "Access", "AccessBackends", "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree",
-            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue",
-            "RuleEngine", "RuleFiles", "RuleSets", "RuleState", "RuleTools", "Sinks", "Storage", "TLS", "Topics",
-            "Windows", "CLinux", deque, log,
+            "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue", "RuleEngine",
+            "RuleFiles", "RuleSets", "RuleState", "RuleTools", "Sinks", "Storage", "TLS", "Topics", "Windows", "CLinux",
+            deque, log,
         ], unoptimised),
     module(
         "Admin/RuleSets",

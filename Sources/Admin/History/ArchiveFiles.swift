@@ -1,6 +1,5 @@
 package import Archive
 package import Control
-import Sinks
 
 /// Lists the archives' files of rows.
 package enum ArchiveFiles {

@@ -1,4 +1,3 @@
-import Archive
 import Logging
 import RowQueue
 import Sinks

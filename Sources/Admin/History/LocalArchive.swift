@@ -1,5 +1,4 @@
 import Archive
-import Broker
 import Buffers
 import Control
 import Dispatch

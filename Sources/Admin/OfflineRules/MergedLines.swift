@@ -1,5 +1,4 @@
 import Archive
-import Buffers
 import RuleEngine
 
 /// Reads the files of an archive in the order of their events' times. Each node writes its own files, and a stateful rule

@@ -3,7 +3,6 @@ package import Dispatcher
 package import Logging
 package import NodeConfig
 package import RowQueue
-import RuleEngine
 package import RuleFiles
 package import RuleState
 package import Sinks

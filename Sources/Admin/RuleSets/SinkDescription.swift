@@ -1,5 +1,4 @@
 import Broker
-import RuleEngine
 import RuleFiles
 import Sinks
 

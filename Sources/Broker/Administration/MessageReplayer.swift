@@ -1,4 +1,3 @@
-import Buffers
 package import Dispatcher
 import RowQueue
 package import RuleEngine

@@ -1,5 +1,4 @@
 import Access
-import Buffers
 import Listeners
 import Logging
 import MQTTCodec

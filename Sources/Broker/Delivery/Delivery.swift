@@ -1,4 +1,3 @@
-import Buffers
 import MQTTCodec
 
 /// Gives messages to the sessions of one shard: sends them at once, or queues them until the client has room. Confined to

@@ -1,4 +1,3 @@
-import Buffers
 import Mesh
 
 /// Finds the retained messages that other nodes published while a subscription was made. Confined to its shard.

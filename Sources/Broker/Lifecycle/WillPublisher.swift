@@ -2,7 +2,6 @@ import Access
 import Buffers
 import MQTTCodec
 import Mesh
-import Topics
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.
 final class WillPublisher {

@@ -1,6 +1,5 @@
 import Access
 import Buffers
-import MQTTCodec
 import RuleEngine
 import Synchronization
 

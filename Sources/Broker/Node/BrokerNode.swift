@@ -8,7 +8,6 @@ package import Mesh
 import NodeConfig
 package import Replication
 import RowQueue
-import RuleEngine
 package import Storage
 import Synchronization
 

@@ -1,6 +1,4 @@
-import Buffers
 import Dispatcher
-import MQTTCodec
 import Problems
 import RowQueue
 import RuleEngine

@@ -1,7 +1,6 @@
 import Access
 import Buffers
 import Logging
-import Mesh
 import Replication
 import RowQueue
 import Sessions

@@ -1,4 +1,3 @@
-import Buffers
 import Topics
 
 /// The path of a message: payload checks, rules, the retained store, then sessions on this shard, other shards, other nodes

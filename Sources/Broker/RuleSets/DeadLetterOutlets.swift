@@ -1,7 +1,6 @@
 import NodeConfig
 import Problems
 import RowQueue
-import RuleEngine
 
 /// Connects the sinks' dead letters to the node's limits and alarms.
 enum DeadLetterOutlets {

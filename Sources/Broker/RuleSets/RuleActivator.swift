@@ -2,7 +2,6 @@ import Dispatcher
 package import RowQueue
 package import RuleEngine
 package import RuleState
-import Storage
 
 /// Gives a rule set to the shards and to the state worker, and lets the state of the rules that end drain. Any thread.
 package struct RuleActivator: Sendable {

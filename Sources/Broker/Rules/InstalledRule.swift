@@ -1,6 +1,5 @@
 import Buffers
 package import Dispatcher
-import MQTTCodec
 package import RowQueue
 package import RuleEngine
 package import RuleState

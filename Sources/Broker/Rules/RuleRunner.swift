@@ -1,6 +1,5 @@
 import Buffers
 import Dispatcher
-import MQTTCodec
 import RowQueue
 import RuleEngine
 import RuleState

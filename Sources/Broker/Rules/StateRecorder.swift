@@ -1,7 +1,6 @@
 import Buffers
 import Dispatcher
 import RowQueue
-import RuleEngine
 import Windows
 
 /// Gives the notes of a rule's state to this node's archives, many in one frame. They are stored before the results

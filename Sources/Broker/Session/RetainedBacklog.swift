@@ -1,6 +1,5 @@
 import Buffers
 import DequeModule
-import Topics
 
 /// Retained messages that a SUBSCRIBE asked for and that have not been sent yet; references, no copies.
 struct RetainedBacklog {

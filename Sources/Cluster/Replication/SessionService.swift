@@ -3,7 +3,6 @@ package import Logging
 import Membership
 package import Mesh
 package import RowQueue
-import Sessions
 package import Storage
 import Synchronization
 

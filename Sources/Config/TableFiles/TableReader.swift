@@ -1,4 +1,3 @@
-import Buffers
 package import ConfigSchema
 package import RuleEngine
 

@@ -1,9 +1,7 @@
 import Buffers
 import ConfigSchema
-import Dispatcher
 import HTTPClient
 import RowQueue
-import RuleEngine
 
 /// Where an action writes, and how it logs in.
 struct InfluxDBServer: Sendable {

@@ -3,7 +3,6 @@ import Compression
 import Dispatcher
 import HTTPClient
 import RowQueue
-import RuleEngine
 
 /// Delivers batches as HTTP requests. One attempt of a batch may take several: for a token, after a redirect, or in
 /// parts after a refusal. A step returns the outcome, or nil if a request is running. Confined to the HTTP loop's thread.

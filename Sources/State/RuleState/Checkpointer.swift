@@ -1,6 +1,5 @@
 import Buffers
 import RowQueue
-import RuleEngine
 import Storage
 import Windows
 

@@ -1,4 +1,3 @@
-import RuleEngine
 import Windows
 
 /// Runs a ``KeyTransfer`` between two runs, one checkpoint at a time. Confined to the worker's thread.

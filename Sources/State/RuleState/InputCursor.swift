@@ -1,6 +1,4 @@
 import Buffers
-import RowQueue
-import RuleEngine
 import Storage
 import Windows
 

@@ -1,5 +1,4 @@
 import Buffers
-import RuleEngine
 import Windows
 
 /// A block of the result queue that has ``StateNote``s in place of results. So notes are stored with the checkpoint that

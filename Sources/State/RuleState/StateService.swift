@@ -1,7 +1,6 @@
 package import Buffers
 package import Logging
 package import RowQueue
-import RuleEngine
 package import Storage
 import Synchronization
 package import Windows

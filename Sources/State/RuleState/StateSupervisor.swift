@@ -1,7 +1,6 @@
 import Buffers
 import Logging
 import RowQueue
-import RuleEngine
 import Storage
 import Windows
 

@@ -1,6 +1,5 @@
 import Buffers
 import RowQueue
-import RuleEngine
 import Windows
 
 /// What the worker's thread owns. On the leader, it supervises every state in the log. [ADR-0040]

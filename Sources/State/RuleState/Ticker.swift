@@ -1,6 +1,5 @@
 import Buffers
 import RowQueue
-import RuleEngine
 import Windows
 
 /// Sends the leader's time through a state's inputs, so that a backlog cannot look like silence. Confined to the worker's thread.

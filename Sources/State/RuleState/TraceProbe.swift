@@ -1,5 +1,4 @@
 import Buffers
-import RuleEngine
 import Windows
 
 /// Where a rule has a message, a window or an alarm whose outcome is not recorded yet.

@@ -1,5 +1,4 @@
 import Logging
-import RuleEngine
 import Windows
 
 /// The time in which one version of a rule takes inputs, and moves keys from and to the others. They must not change

@@ -1,9 +1,7 @@
 import Access
-import Archive
 import ArgumentParser
 import Control
 import History
-import RowQueue
 
 struct SinkRequests: NodeCommand {
     static let configuration = command("requests", "Search the archived outcomes of an action's rows, newest first.")

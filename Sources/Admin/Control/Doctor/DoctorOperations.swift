@@ -1,7 +1,5 @@
-import Access
 import AccessBackends
 import Archive
-import Broker
 import ConfigSchema
 import Mesh
 import NodeConfig

@@ -1,7 +1,5 @@
 package import Broker
 import Buffers
-import JSONTree
-import Listeners
 package import Logging
 package import Membership
 import NodeConfig

@@ -1,6 +1,5 @@
 import Broker
 import Replication
-import RuleEngine
 import RuleFiles
 import RuleState
 

@@ -1,5 +1,4 @@
 import Broker
-import Buffers
 import ConfigSchema
 import FoundationEssentials
 import MQTTCodec

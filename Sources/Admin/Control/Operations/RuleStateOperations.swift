@@ -1,6 +1,4 @@
-import Broker
 package import JSONTree
-import RuleEngine
 import RuleState
 import Windows
 

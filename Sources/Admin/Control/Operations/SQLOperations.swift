@@ -1,6 +1,5 @@
 import Buffers
 package import JSONTree
-import RuleEngine
 package import RuleTools
 
 /// Checks and evaluates a statement without installing it.

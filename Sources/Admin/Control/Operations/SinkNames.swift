@@ -1,4 +1,3 @@
-import Broker
 import Buffers
 import RowQueue
 import RuleFiles

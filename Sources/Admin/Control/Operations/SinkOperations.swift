@@ -1,8 +1,6 @@
-import Broker
 import Buffers
 package import Dispatcher
 import RowQueue
-import RuleFiles
 
 /// One node's sinks, which are named as ``SinkNames`` says.
 package enum SinkOperations {

@@ -1,5 +1,3 @@
-import Broker
-
 /// A source with one node's state.
 package struct SourceRecord: ControlMessage {
     package var id: String

@@ -3,7 +3,6 @@ import ConfigSchema
 import JSONTree
 import Membership
 import Mesh
-import RowQueue
 import RuleFiles
 import Sinks
 

@@ -7,9 +7,7 @@ import Membership
 import Mesh
 import Problems
 import RowQueue
-import RuleFiles
 import RuleSets
-import Sinks
 import Synchronization
 
 /// The rules of a cluster member: it submits its files to the Raft log, and runs whatever is committed there. [ADR-0010]

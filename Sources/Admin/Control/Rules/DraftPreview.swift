@@ -1,10 +1,8 @@
-import Buffers
 import ConfigSchema
 import FoundationEssentials
 import JSONTree
 import RuleFiles
 import RuleTools
-import Sinks
 
 /// Checks a draft of a rule or webhook, and evaluates as much of it as is valid.
 struct DraftPreview {

@@ -1,7 +1,6 @@
 import Buffers
 package import ConfigSchema
 package import JSONTree
-import RowQueue
 import RuleFiles
 
 /// An error in a definition, in parts that a form can put beside a field and translate.

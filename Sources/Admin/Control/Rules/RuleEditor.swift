@@ -1,4 +1,3 @@
-import Broker
 import Buffers
 import ConfigSchema
 package import Membership

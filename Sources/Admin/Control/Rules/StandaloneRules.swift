@@ -6,7 +6,6 @@ import Problems
 import RowQueue
 import RuleFiles
 import RuleSets
-import Sinks
 import Storage
 import Synchronization
 

@@ -1,4 +1,3 @@
-import Access
 package import Broker
 import ConfigSchema
 package import Logging

@@ -1,6 +1,5 @@
 import Archive
 import Broker
-import Buffers
 import Problems
 import Sinks
 

@@ -1,5 +1,4 @@
 package import Archive
-import Buffers
 package import Control
 package import RuleEngine
 

@@ -1,7 +1,6 @@
 import Archive
 import Buffers
 import RuleEngine
-import RuleFiles
 import Windows
 
 /// A stateful rule on state of its own, whose clock is the time of the archived rows. It does no I/O. Confined to one

@@ -1,6 +1,5 @@
 import Archive
 import Broker
-import Buffers
 import ConfigSchema
 import Control
 import Dispatcher

@@ -1,7 +1,6 @@
 import Broker
 import Control
 import Dispatcher
-import RuleEngine
 import RuleState
 import Windows
 

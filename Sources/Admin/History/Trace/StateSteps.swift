@@ -1,6 +1,5 @@
 import Dispatcher
 import RowQueue
-import RuleEngine
 import RuleState
 import Windows
 

@@ -1,6 +1,5 @@
 import ConfigSchema
 import Dispatcher
-import RuleEngine
 import RuleState
 import Windows
 

@@ -3,7 +3,6 @@ import Broker
 import Buffers
 import Control
 import Dispatcher
-import RowQueue
 
 /// Puts a message's trace together from the archive and from what each node has of it at present. Blocks.
 struct TraceAssembly {

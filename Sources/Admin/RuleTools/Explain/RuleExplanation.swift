@@ -1,6 +1,4 @@
 import Buffers
-import ConfigSchema
-import RowQueue
 package import RuleEngine
 package import RuleFiles
 import Sinks

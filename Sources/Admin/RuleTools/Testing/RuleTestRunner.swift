@@ -1,6 +1,5 @@
 import Buffers
 package import ConfigSchema
-import RuleEngine
 package import RuleFiles
 
 /// What became of one inline test.

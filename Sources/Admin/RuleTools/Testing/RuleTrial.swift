@@ -3,7 +3,6 @@ import ConfigSchema
 import OfflineRules
 import RuleEngine
 import RuleFiles
-import Topics
 import Windows
 
 /// One test under way.

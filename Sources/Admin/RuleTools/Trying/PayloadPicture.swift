@@ -1,5 +1,4 @@
 import Buffers
-import RuleFiles
 
 /// Shows a place in a payload, which may be any bytes.
 enum PayloadPicture {

@@ -1,6 +1,4 @@
 import Buffers
-import Mesh
-import Topics
 
 /// Delivers the batches that other nodes send to one shard. Confined to that shard.
 struct LinkReceiver {

@@ -1,7 +1,6 @@
 import Buffers
 import MQTTCodec
 import Mesh
-import Sessions
 import Topics
 
 /// Retained topics between nodes, on the lane `state`: kind, the sender's clock (8), then

@@ -1,7 +1,6 @@
 import Buffers
 import Replication
 import Sessions
-import Topics
 
 /// Gathers a shard's commands for the session log, and submits them as one atomic batch per tick. Confined to its shard.
 final class CommandWriter {

@@ -1,8 +1,6 @@
-import Buffers
 import MQTTCodec
 import Replication
 import Sessions
-import Topics
 
 /// Records the QoS 2 flows of persistent sessions in the batch that has their messages' effects. Confined to its shard.
 final class InboundFlowRecorder: InboundFlowRecording {

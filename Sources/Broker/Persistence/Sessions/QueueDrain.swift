@@ -1,4 +1,3 @@
-import Buffers
 import DequeModule
 import Sessions
 import Topics

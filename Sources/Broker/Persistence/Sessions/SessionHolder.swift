@@ -3,7 +3,6 @@ import DequeModule
 import MQTTCodec
 import Replication
 import Sessions
-import Topics
 
 /// The sessions that the log has granted to one shard: builds them, records their changes, and gives them up. Every
 /// session has a holder, which runs its timers, so the machine needs no clock. Confined to its shard. [ADR-0013]

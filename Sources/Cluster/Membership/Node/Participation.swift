@@ -1,4 +1,3 @@
-import Consensus
 import Mesh
 
 /// Takes part in the cluster that the data directory names, and keeps the directory in line with the state. A join or a

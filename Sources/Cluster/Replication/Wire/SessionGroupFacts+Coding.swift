@@ -1,7 +1,6 @@
 import Buffers
 import Consensus
 import Membership
-import Sessions
 
 /// The end of an ``Announcement``.
 ///

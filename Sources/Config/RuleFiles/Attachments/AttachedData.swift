@@ -3,7 +3,6 @@ import Compression
 package import ConfigSchema
 import JSONTree
 import RowQueue
-import RuleEngine
 
 /// Carries the files of a table or a schema as further rule files, so that they are replicated, versioned and exported with
 /// the rules. Each part is below the cluster's limit for a file. Earlier versions skip them, as they do every `x-` root.

@@ -1,6 +1,5 @@
 import Buffers
 import ConfigSchema
-import RowQueue
 
 /// Turns `webhooks.<name>` and `archive.<name>` into a rule with an inline action.
 enum RootSugar {

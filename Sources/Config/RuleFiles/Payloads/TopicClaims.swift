@@ -1,4 +1,3 @@
-import Buffers
 package import ConfigSchema
 import Glibc
 import Topics

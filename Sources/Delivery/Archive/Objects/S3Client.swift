@@ -1,6 +1,4 @@
 import Buffers
-import Cryptography
-import RuleEngine
 
 /// An archive's bucket at an S3 service. Each call blocks. Confined to one thread.
 package final class S3Client: ObjectStorage {

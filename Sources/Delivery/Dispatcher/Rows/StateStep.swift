@@ -1,6 +1,5 @@
 package import Buffers
 package import RowQueue
-import RuleEngine
 package import Windows
 
 /// A ``StateNote`` as the first step of a trace record. Its `result` is the note's kind, its `ref` the link, and its

@@ -1,4 +1,3 @@
-import Buffers
 import ConfigSchema
 
 /// One line of an access list: who may or may not do what with which topics. [EMQX acl.conf]

@@ -1,4 +1,3 @@
-import Access
 import Buffers
 
 /// `application/x-www-form-urlencoded`.

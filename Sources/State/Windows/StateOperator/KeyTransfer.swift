@@ -1,7 +1,5 @@
 import RuleEngine
 
-internal import Buffers
-
 /// Moves keys from one version of a rule to another, a checkpoint's worth at a time. Neither takes inputs meanwhile. The
 /// keys are removed only once the target's checkpoints have them, so a transfer that is interrupted can begin again, in
 /// either direction. [ADR-0050]

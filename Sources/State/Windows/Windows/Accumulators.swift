@@ -1,7 +1,5 @@
 import RuleEngine
 
-internal import Buffers
-
 /// An aggregate's running result over the numbers of one hop. It is stored as its bytes, so a layout never changes.
 private protocol Accumulator: BitwiseCopyable {
     init()

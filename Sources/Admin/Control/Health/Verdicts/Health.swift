@@ -1,5 +1,4 @@
 import Buffers
-import RowQueue
 
 /// The verdict on a rule, an action, a listener or a subscriber. Every surface shows it as it is. [ADR-0046]
 package struct Health: ControlMessage, Equatable {
