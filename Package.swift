@@ -243,8 +243,7 @@ let cluster = [
         ["Buffers", "Consensus", "Membership", "Mesh", "RowQueue", "Sessions", "Storage", deque, log]),
     module("Cluster/Sessions", ["Buffers", "RowQueue", "Storage", "Topics", deque]),
     module(
-        "Cluster/Membership", ["Buffers", "Consensus", "Cryptography", "Mesh", "Storage", "CCRC32C", "CResolver", log],
-        unoptimised),
+        "Cluster/Membership", ["Buffers", "Consensus", "Cryptography", "Mesh", "Storage", "CCRC32C", "CResolver", log]),
     module(
         "Cluster/Mesh",
         ["Buffers", "Consensus", "Cryptography", "TLS", "TLSChannel", "Topics", deque, log, nioCore, nioPosix]),

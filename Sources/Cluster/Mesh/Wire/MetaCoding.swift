@@ -114,7 +114,7 @@ package struct MetaReader: ~Copyable {
 
 /// FNV-1a over 64 bits, for hashes that are compared between nodes.
 ///
-/// It is not generic, because its callers are not optimised and would run the loop unspecialised.
+/// It is not generic, because callers in other modules would run the loop unspecialised.
 package func metaHash(_ bytes: [UInt8], _ seed: UInt64 = 0xCBF2_9CE4_8422_2325) -> UInt64 { fnv1a(bytes, seed) }
 
 package func metaHash(_ bytes: String.UTF8View, _ seed: UInt64 = metaHash([])) -> UInt64 { fnv1a(bytes, seed) }
