@@ -170,7 +170,8 @@ def coverage(faults: list[Fault], command: list[str]) -> None:
         for line in dict.fromkeys(unreached(name, regions, faults)):
             print(line)
     for module in COVERED_MODULES:
-        counts = [count for name in files if name.startswith(f"Sources/Cluster/{module}/") for count in files[name].values()]
+        folder = f"Sources/Cluster/{module}/"
+        counts = [count for name in files if name.startswith(folder) for count in files[name].values()]
         if not any(counts):
             sys.exit(f"No coverage was recorded for {module}.")
         print(f"{module}: the seeds reach {sum(count > 0 for count in counts)} of {len(counts)} code regions")
