@@ -1,7 +1,7 @@
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 8
+    package static let level: UInt32 = 9
     /// The level of version 0.4, the oldest that this version links to. Stored state may be at a lower level.
     package static let oldestSupported: UInt32 = 8
     /// The lowest level at which `cluster.feature_level` holds a node, here and in version 0.4. Such a node stops at a
@@ -21,4 +21,6 @@ package enum ClusterFeatures {
     package static let facts: UInt32 = 8
     /// The state has the members' intents.
     package static let intents: UInt32 = 8
+    /// The state has secrets, and nodes replace `${secret:…}` in rules.
+    package static let secrets: UInt32 = 9
 }

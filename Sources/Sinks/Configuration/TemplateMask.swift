@@ -122,7 +122,7 @@ package enum TemplateMask {
     private static func isReference(_ text: String, inTemplate: Bool) -> Bool {
         let rest =
             text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
-        return (inTemplate ? ["${"] : ["${env:", "${file:", "${var:"]).contains(where: rest.hasPrefix)
+        return (inTemplate ? ["${"] : ["${env:", "${file:", "${secret:", "${var:"]).contains(where: rest.hasPrefix)
             && rest.firstIndex(of: "}") == rest.indices.last && !rest.hasSubstring(":-")
     }
 }

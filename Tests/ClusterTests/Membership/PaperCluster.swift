@@ -63,7 +63,7 @@ struct PaperCluster {
         if groups[.meta]!.leaderID != 0, reviewRequests() { return true }
         for kind in order where groups[kind]!.leaderID != 0 {
             var facts = plan.facts
-            if kind == .sessions, state.featureLevel < ClusterFeatures.level {
+            if kind == .sessions, state.featureLevel < ClusterFeatures.intents {
                 // The session log's leader knows only of its own leave.
                 let leader = groups[kind]!.leaderID
                 facts.state.departures = state.departures[leader] == nil ? [:] : [leader: .draining]

@@ -197,7 +197,7 @@ def test_a_rolling_upgrade_loses_no_acknowledged_message(site, faulty_receiver, 
             load.wait_for_progress()
             check_between_nodes(site, stage)
     wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
-    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the feature level")
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {9}, what="the feature level")
 
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
@@ -245,7 +245,7 @@ def test_a_cluster_that_is_held_at_level_7_upgrades_node_by_node(held_site, faul
             wait_until_ready(site)
             load.wait_for_progress()
             check_between_nodes(site, stage)
-    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the feature level")
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {9}, what="the feature level")
 
 
 def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):

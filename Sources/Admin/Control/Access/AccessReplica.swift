@@ -65,6 +65,7 @@ final class AccessReplica: @unchecked Sendable {
             return "users, access rules or bans"
         }
         if initial.isExtended(access.accounts) { return "administrators or API keys" }
+        if !access.secretTable.secrets.isEmpty { return "secrets" }
         return access.chainTable.isEmpty ? nil : "authenticators or authorization sources created through the API"
     }
 
@@ -86,6 +87,7 @@ final class AccessReplica: @unchecked Sendable {
         case .bans: access.bans
         case .accounts: access.accounts
         case .chains: access.chainTable
+        case .secrets: access.secretTable
         }
     }
 
@@ -142,6 +144,8 @@ final class AccessReplica: @unchecked Sendable {
         case .accessRules, .bans: node.accessChanged()
         case .users: if !removed.isEmpty { node.expel(users: Set(removed)) }
         case .accounts: break
+        // At once, so that the file keeps no replaced value.
+        case .secrets: save()
         case .chains:
             access.activateChains()
             node.accessChanged()

@@ -109,7 +109,8 @@ extension Draft {
     }
 
     static func hasLoadTimeReference(_ text: String) -> Bool {
-        text.utf8.contains(UInt8(ascii: "$")) && ["env", "file", "var", "node"].contains { text.contains("${\($0):") }
+        text.utf8.contains(UInt8(ascii: "$"))
+            && ["env", "file", "secret", "var", "node"].contains { text.contains("${\($0):") }
     }
 }
 

@@ -20,7 +20,7 @@ package struct RuleTestRunner {
     private let sources: [SourceFile]
     private let nodeName: String
     /// What the files come to under an environment: tests bring their own.
-    private var loaded: [[String: String]: LoadedRules] = [:]
+    private var loaded: [RuleTestFields.References: LoadedRules] = [:]
     /// What counts the branches, when that is wanted.
     private var coverage: CoverageCollector?
 
@@ -115,8 +115,8 @@ package struct RuleTestRunner {
             }
             guard coverage != nil else { continue }
             // A statement with a secret can be read only with a test's variables.
-            let environment = RuleTestFields.environment(of: tests.first?.node, defaults: documents.testDefaults)
-            if let definition = rules(environment).definition.rule(object.name) {
+            let references = RuleTestFields.References(of: tests.first?.node, defaults: documents.testDefaults)
+            if let definition = rules(references).definition.rule(object.name) {
                 coverage?.add(object, definition, tests: tests.count)
             }
         }
@@ -127,7 +127,7 @@ package struct RuleTestRunner {
         _ rule: String, _ node: YAMLNode, _ number: Int, _ defaults: YAMLNode?
     ) -> (failures: [ConfigProblem], expect: RuleExpectation?, seen: RuleTrialResult?) {
         var context = ReadContext(path: ["rules", rule, "tests", "\(number)"])
-        let rules = rules(RuleTestFields.environment(of: node, defaults: defaults))
+        let rules = rules(RuleTestFields.References(of: node, defaults: defaults))
         let definition = rules.definition.rule(rule)
         let typed = definition.map { TypedTopics($0.compiled) } ?? TypedTopics.none
         guard
@@ -144,13 +144,15 @@ package struct RuleTestRunner {
         return (RuleTestCheck(expect: test.expect, seen: seen).failures(), test.expect, seen)
     }
 
-    private mutating func rules(_ environment: [String: String]) -> LoadedRules {
-        if let known = loaded[environment] { return known }
-        var options = RuleFileLoader.LoadOptions(environment: Environment(variables: environment), nodeName: nodeName)
+    private mutating func rules(_ references: RuleTestFields.References) -> LoadedRules {
+        if let known = loaded[references] { return known }
+        var options = RuleFileLoader.LoadOptions(
+            environment: Environment(variables: references.variables), nodeName: nodeName)
+        options.secrets = .placeholders(except: references.secrets)
         // Whoever loads the files judges that.
         options.acceptsLiteralSecrets = true
         let rules = RuleFileLoader.load(sources, options)
-        loaded[environment] = rules
+        loaded[references] = rules
         return rules
     }
 }

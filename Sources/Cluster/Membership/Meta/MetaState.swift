@@ -41,6 +41,7 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
     case bans = 3
     case accounts = 4
     case chains = 5
+    case secrets = 6
 
     /// The lowest feature level at which the table exists.
     package var featureLevel: UInt32 {
@@ -48,6 +49,7 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
         case .users, .accessRules, .bans: 0
         case .accounts: ClusterFeatures.managementAPI
         case .chains: ClusterFeatures.accessChains
+        case .secrets: ClusterFeatures.secrets
         }
     }
 
@@ -58,6 +60,7 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
         case .bans: "bans"
         case .accounts: "API accounts"
         case .chains: "authenticators and sources"
+        case .secrets: "secrets"
         }
     }
 }

@@ -75,7 +75,7 @@ extension ReadContext {
                 .literalSecret,
                 "\(pathText) holds a secret in the file itself", severity: .warning,
                 hint:
-                    "put it into a file that only the broker may read and write \"${file:/path}\" here, or use \"${env:NAME}\"",
+                    "in a rule file, write \"${secret:NAME}\" and run sluice ctl secrets set NAME; \"${file:/path}\" and \"${env:NAME}\" work in any file",
                 showsSource: false))
     }
 }

@@ -1,15 +1,17 @@
-/// Replaces load-time references: `${env:NAME}`, `${env:NAME:-fallback}`, `${file:/path}`, `${var:name}`, `${node:name}`,
-/// `${node:host}`. What is for run time (`${topic}`, `${json:x}`, `${x:-default}`) stays as it is.
+/// Replaces load-time references: `${env:NAME}`, `${env:NAME:-fallback}`, `${file:/path}`, `${secret:NAME}`,
+/// `${var:name}`, `${node:name}`, `${node:host}`. What is for run time (`${topic}`, `${json:x}`, `${x:-default}`) stays
+/// as it is.
 package struct Interpolator: Sendable {
     package var environment: Environment
     /// `vars:` of the rule files, already interpolated.
     package var variables: [String: String]
-    /// Names of variables whose values come from the environment or from files.
+    /// Names of variables whose values come from the environment, from files or from secrets.
     package var secretVariables: Set<String> = []
     /// `name` and `host`.
     package var node: [String: String]
     /// Told of each text that a variable or file has brought something into.
     package var secrets: SecretValues?
+    package var secretSource = SecretSource.outsideRules
     /// Whether `${env:…}` and `${file:…}` are errors.
     package var refusesHostReferences = false
     /// Shared by all copies, like the next.
@@ -22,7 +24,7 @@ package struct Interpolator: Sendable {
         self.node = node
     }
 
-    private static let kinds = ["env", "file", "var", "node"]
+    private static let kinds = ["env", "file", "secret", "var", "node"]
     /// Prefixes that mean something at run time.
     private static let runTimeKinds = ["json", "url", "base64", "hex", "date"]
     private static let maximumDepth = 8
@@ -31,22 +33,27 @@ package struct Interpolator: Sendable {
 
     /// The tree with all references replaced in its values (keys are left alone).
     package func resolve(_ root: YAMLNode, _ problems: inout [ConfigProblem]) -> YAMLNode {
+        resolve(root, key: nil, &problems)
+    }
+
+    private func resolve(_ root: YAMLNode, key: String?, _ problems: inout [ConfigProblem]) -> YAMLNode {
         var result = root
         switch root.content {
-        case .scalar(let text): resolveScalar(text, &result, &problems)
+        case .scalar(let text): resolveScalar(text, key: key, &result, &problems)
         case .sequence(let items): result.content = .sequence(items.map { resolve($0, &problems) })
         case .mapping(let entries):
             result.content = .mapping(
-                entries.map { YAMLEntry(key: $0.key, value: resolve($0.value, &problems)) })
+                entries.map { YAMLEntry(key: $0.key, value: resolve($0.value, key: $0.name, &problems)) })
         }
         return result
     }
 
-    private func resolveScalar(_ text: String, _ node: inout YAMLNode, _ problems: inout [ConfigProblem]) {
+    private func resolveScalar(_ text: String, key: String?, _ node: inout YAMLNode, _ problems: inout [ConfigProblem])
+    {
         let root = node
         // A text is replaced once: what stands in a variable's value is not looked at.
         guard text.contains("${"), node.uninterpolated == nil else { return }
-        var output = Output()
+        var output = Output(key: key)
         replace(Array(text.utf8), base: 0, depth: 0, node, &output)
         problems += output.errors + output.warnings
         guard !output.replacements.isEmpty else { return }
@@ -61,6 +68,8 @@ package struct Interpolator: Sendable {
     }
 
     private struct Output {
+        /// The key whose value this is.
+        let key: String?
         var bytes: [UInt8] = []
         var replacements: [YAMLNode.Replacement] = []
         var isSecret = false
@@ -82,7 +91,7 @@ package struct Interpolator: Sendable {
                 index += 1
                 continue
             }
-            if Self.kinds.contains(reference.kind) {
+            if reference.isForLoading {
                 let start = output.bytes.count
                 substitute(reference, text, base: base, depth: depth, node, &output)
                 // One inside of another's fallback is a part of that.
@@ -106,6 +115,9 @@ package struct Interpolator: Sendable {
         var fallback: Range<Int>?
         var start: Int
         var end: Int
+
+        /// `${secret:-none}` is the column `secret` with a default.
+        var isForLoading: Bool { kinds.contains(kind) && !(kind == "secret" && name.hasPrefix("-")) }
     }
 
     /// The offset of the matching `}` for each `{` that follows a `$`.
@@ -137,14 +149,14 @@ package struct Interpolator: Sendable {
     private func substitute(
         _ reference: Reference, _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output
     ) {
-        if refusesHostReferences, reference.kind == "env" || reference.kind == "file" {
+        if let (message, hint) = refusal(of: reference) {
             guard output.errors.count < Self.maxProblems else { return }
-            let message = "${\(reference.kind):…} cannot be used through the API"
-            let hint =
-                "put this object into a rule file on the node; for sluice rules apply --url, set dashboard.allow_host_access"
             return output.errors.append(place(reference, base, node, .badValue, message, hint))
         }
-        let value = expansion.isExceeded ? "" : value(reference)
+        var value = expansion.isExceeded ? "" : value(reference)
+        if value == nil, reference.kind == "secret", reference.fallback == nil {
+            value = secretSource.placeholder(beginning: output.bytes.isEmpty ? output.key : nil)
+        }
         if let value {
             guard expansion.take(bytes: value.utf8.count) else {
                 if output.errors.isEmpty { output.errors.append(ExpansionBudget.problem(at: node)) }
@@ -152,7 +164,7 @@ package struct Interpolator: Sendable {
             }
             output.bytes += value.utf8
             switch reference.kind {
-            case "env", "file": output.isSecret = true
+            case "env", "file", "secret": output.isSecret = true
             case "var" where secretVariables.contains(reference.name): output.isSecret = true
             default: break
             }
@@ -166,11 +178,24 @@ package struct Interpolator: Sendable {
         if output.errors.count < Self.maxProblems { output.errors.append(missing(reference, base: base, node)) }
     }
 
+    private func refusal(of reference: Reference) -> (message: String, hint: String?)? {
+        if reference.kind == "secret" {
+            if case .refused(let reason, let hint) = secretSource { return (reason, hint) }
+            return SecretSource.isValid(name: reference.name) ? nil : (SecretSource.nameRule, nil)
+        }
+        guard refusesHostReferences, reference.kind == "env" || reference.kind == "file" else { return nil }
+        return (
+            "${\(reference.kind):…} cannot be used through the API",
+            "use ${secret:NAME}, or put this object into a rule file on the node; for sluice rules apply --url, set dashboard.allow_host_access"
+        )
+    }
+
     /// The value; nil when there is none, or an empty one and a fallback.
     private func value(_ reference: Reference) -> String? {
         let value: String?
         switch reference.kind {
         case "env": value = environment.variables[reference.name]
+        case "secret": value = secretSource.values[reference.name]
         case "var": value = variables[reference.name]
         case "node": value = node[reference.name]
         default: value = environment.readFile(reference.name).map(Self.withoutFinalNewline)
@@ -189,6 +214,7 @@ package struct Interpolator: Sendable {
         let near: String?
         switch reference.kind {
         case "env": near = suggestions.nearest(to: reference.name, among: environment.variables.keys)
+        case "secret": near = suggestions.nearest(to: reference.name, among: secretSource.values.keys)
         case "var": near = suggestions.nearest(to: reference.name, among: variables.keys)
         case "node": near = didYouMean(reference.name, self.node.keys.sorted())
         default: near = nil
@@ -198,6 +224,10 @@ package struct Interpolator: Sendable {
         case "env":
             let set = hint ?? "set it, or write ${env:\(reference.name):-fallback}"
             return place(reference, base, node, .notSet, "the environment variable \(reference.name) is not set", set)
+        case "secret":
+            // A first line of a report has no hint, and must name the command.
+            let message = "the secret \(reference.name) is not set: run sluice ctl secrets set \(reference.name)"
+            return place(reference, base, node, .secretNotSet, message, hint)
         case "file":
             return place(reference, base, node, .unreadableFile, "the file \(reference.name) cannot be read", nil)
         default:

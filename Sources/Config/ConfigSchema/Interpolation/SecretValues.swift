@@ -1,12 +1,14 @@
 import Synchronization
 
-/// What variables and files have brought into the texts of one load, so that nothing that is said of these texts shows it.
+/// What variables, files and secrets have brought into the texts of one load, so that nothing that is said of these texts shows it.
 package final class SecretValues: Sendable {
     private struct Values {
         var long: Set<String> = []
         /// `long` with the longest first; nil until it is needed.
         var sorted: [String]?
         var short: [SourceLine: Set<String>] = [:]
+        /// By file, the texts that have a placeholder instead of a secret.
+        var placeholders: [String: Set<ClosedRange<SourcePosition>>] = [:]
     }
 
     /// From this length on a value is no ordinary word: it is hidden wherever it shows, a part of that length as well. Shorter ones are hidden as
@@ -25,6 +27,9 @@ package final class SecretValues: Sendable {
         let last = node.start.line + (node.text?.utf8.count { $0 == UInt8(ascii: "\n") } ?? 0) + 1
         values.withLock { values in
             for text in Set(texts) {
+                if text.contains(SecretSource.placeholder) {
+                    values.placeholders[node.source.name, default: []].insert(node.start...max(node.start, node.end))
+                }
                 let length = text.prefix(Self.telling).count
                 if length == Self.telling {
                     if values.long.insert(text).inserted { values.sorted = nil }
@@ -39,6 +44,12 @@ package final class SecretValues: Sendable {
 
     /// The values that are too long to be ordinary words.
     package var longValues: [String] { values.withLock { Array($0.long) } }
+
+    /// Whether it only says that a secret's placeholder is not what the key takes, such as a number.
+    package func isAboutPlaceholder(_ problem: ConfigProblem) -> Bool {
+        [.badValue, .wrongType, .outOfRange].contains(problem.code)
+            && values.withLock { $0.placeholders[problem.file] ?? [] }.contains { $0.contains(problem.position) }
+    }
 
     /// The findings, with asterisks where they would show one of the values.
     package func hidden(in problems: [ConfigProblem]) -> [ConfigProblem] {

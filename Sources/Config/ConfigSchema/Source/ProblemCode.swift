@@ -57,6 +57,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let unreadableFile = ProblemCode("ENV002")
     /// `${…:…}` that looks like a misspelt load-time reference.
     package static let oddReference = ProblemCode("ENV003")
+    /// `${secret:…}` that is not set and has no fallback.
+    package static let secretNotSet = ProblemCode("ENV004")
 
     /// A connector or an action that is not defined.
     package static let unknownReference = ProblemCode("REF001")
@@ -130,6 +132,7 @@ extension ProblemCode {
         (.notSet, "`${env:…}` or `${var:…}` that is not set and has no fallback."),
         (.unreadableFile, "`${file:…}` that cannot be read."),
         (.oddReference, "`${…:…}` that looks like a misspelt load-time reference."),
+        (.secretNotSet, "`${secret:…}` that is not set and has no fallback."),
         (.unknownReference, "A connector or an action that is not defined."),
         (.unusedDefinition, "An unused definition."),
         (.referenceCycle, "Dead letters that loop back to the action they came from."),

@@ -51,6 +51,9 @@ package enum RuleTestFields {
         "now", .timestamp, default: 1_767_225_600_000_000_000, doc: "Freezes the clock; default 2026-01-01T00:00:00Z.")
     static let env = Field(
         "env", .map(.string), default: [], doc: "The variables for `${env:…}`; the process environment is not used.")
+    static let secrets = Field(
+        "secrets", .map(.string), default: [],
+        doc: "The values for `${secret:…}`; any other secret is a placeholder. Stored secrets are not used.")
     static let input = Field("input", .any, doc: "The event's columns.")
     static let inputs = Field(
         "inputs", .any,
@@ -63,7 +66,7 @@ package enum RuleTestFields {
     static let response = Field(
         "response", .object(ResponseFields.all), doc: "What a webhook with `reply` gets; its reply is `published`.")
     static let expect = Field("expect", .any, .required, doc: "The expected result.")
-    static let all = FieldSet("tests", [name, now, env, input, inputs, until, response, expect])
+    static let all = FieldSet("tests", [name, now, env, secrets, input, inputs, until, response, expect])
 
     private enum ResponseFields {
         static let status = Field("status", .int(200...599), default: 200, doc: "The HTTP status.")
@@ -85,7 +88,7 @@ package enum RuleTestFields {
     static let expectFields = FieldSet("expect", any)
 
     /// - Parameters:
-    ///   - defaults: `test_defaults`: `env` for all tests, the rest under every input.
+    ///   - defaults: `test_defaults`: `env` and `secrets` for all tests, the rest under every input.
     ///   - typed: only together with the defaults, which may give an input its topic.
     package static func read(
         _ node: YAMLNode, number: Int, of rule: CompiledRule?, defaults: YAMLNode?, typed: TypedTopics = .none,
@@ -95,7 +98,7 @@ package enum RuleTestFields {
             if let wanted = node["expect"] { _ = expectFields.read(wanted, &context) }
             return nil
         }
-        let inputDefaults = defaults?.removing("env").rest
+        let inputDefaults = defaults?.removing(env.name).rest.removing(secrets.name).rest
         let nodes: [YAMLNode]
         switch (values[input], values[inputs]) {
         case (let one?, nil): nodes = [one]
@@ -120,10 +123,19 @@ package enum RuleTestFields {
             response: values[response].map(ResponseFields.response), expect: expect)
     }
 
-    /// What `${env:…}` finds in a test.
-    package static func environment(of test: YAMLNode?, defaults: YAMLNode?) -> [String: String] {
-        let entries = [defaults, test].flatMap { $0?[env.name]?.entries ?? [] }
-        return Dictionary(entries.compactMap { entry in entry.value.text.map { (entry.name, $0) } }) { $1 }
+    /// What `${env:…}` and `${secret:…}` find in a test.
+    package struct References: Hashable {
+        package let variables: [String: String]
+        package let secrets: [String: String]
+
+        package init(of test: YAMLNode?, defaults: YAMLNode?) {
+            func values(_ key: String) -> [String: String] {
+                let entries = [defaults, test].flatMap { $0?[key]?.entries ?? [] }
+                return Dictionary(entries.compactMap { entry in entry.value.text.map { (entry.name, $0) } }) { $1 }
+            }
+            variables = values(env.name)
+            secrets = values(RuleTestFields.secrets.name)
+        }
     }
 
     private static func expectation(_ node: YAMLNode, _ context: inout ReadContext) -> RuleExpectation? {

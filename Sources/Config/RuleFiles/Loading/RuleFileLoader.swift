@@ -20,6 +20,7 @@ package struct RuleFileLoader {
     /// What references mean while loading.
     package struct LoadOptions: Sendable {
         package var environment: Environment
+        package var secrets = SecretSource.placeholders(except: [:])
         /// `name@host`.
         package var nodeName: String
         /// Absolute; what relative paths of file sinks are below. It is looked at, not written to.
@@ -69,6 +70,7 @@ package struct RuleFileLoader {
         self.options = options
         interpolator = Interpolator(environment: options.environment, node: options.node)
         interpolator.secrets = secrets
+        interpolator.secretSource = options.secrets
         interpolator.refusesHostReferences = options.isRestricted
         documents = RuleDocuments(sources)
         dependencies = RuleDependencies(
@@ -129,6 +131,7 @@ package struct RuleFileLoader {
             problems += SharedKeyCheck.problems(chains) + ChainedWindowCheck.problems(chains)
         }
         problems += RepublishCycle.problems(result.definition, bridges)
+        problems.removeAll(where: secrets.isAboutPlaceholder)
         result.problems = secrets.hidden(in: unique(problems.sortedByPlace())).withoutSecretLines()
         let secretLines = SecretLines(reportedBy: problems)
         result.broken = result.broken.mapValues { secretLines.hidden(in: secrets.hidden(in: $0)) }

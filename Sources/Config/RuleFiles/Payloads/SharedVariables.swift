@@ -6,7 +6,7 @@ import ConfigSchema
 struct SharedVariables {
     private var interpolator = Interpolator(environment: Environment(variables: [:]) { _ in nil })
     /// The beginnings of the references whose values may differ between nodes.
-    private var localReferences = ["${env:", "${file:", "${node:"]
+    private var localReferences = ["${env:", "${file:", "${secret:", "${node:"]
 
     init(_ documents: RuleDocuments) {
         guard !documents[.payload].isEmpty || !documents[.validation].isEmpty else { return }
@@ -26,7 +26,7 @@ struct SharedVariables {
         var problems = localScalars(in: node).map {
             $0.problem(
                 .badValue, "\(context.pathText) must be the same on every node",
-                hint: "it cannot use ${env:…}, ${file:…} or ${node:…}, also not through a variable")
+                hint: "it cannot use ${env:…}, ${file:…}, ${secret:…} or ${node:…}, also not through a variable")
         }
         let resolved = problems.isEmpty ? interpolator.resolve(node, &problems) : node
         problems.forEach { context.report($0) }

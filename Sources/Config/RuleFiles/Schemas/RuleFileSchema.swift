@@ -74,7 +74,7 @@ package enum RuleFileSchema {
                 key("version", .integer(1...1), "The format's version. With it, Sluice's extensions apply."),
                 key("vars", .map(.scalar), "Values for `${var:name}`."),
                 key("defaults", defaults, "Default values for every rule, connector or action."),
-                key("test_defaults", .any, "`env` for every test, and columns for every input."),
+                key("test_defaults", .any, "`env` and `secrets` for every test, and columns for every input."),
                 key("rule_engine", .object(named: "rule_engine", [rules]), "EMQX's location for `rules`."),
                 key("webhooks", .map(rootWebhook), "The short form of a rule with one webhook."),
                 key("archive", .map(rootArchive), "The short form of a rule that archives messages."),

@@ -11,6 +11,7 @@ package final class AccessControl: Sendable {
     package let bans: BanTable
     package let accounts: AccountTable
     package let chainTable: ChainTable
+    package let secretTable: SecretTable
     package let flapping: FlappingDetector?
     /// The configuration's; ``authorizationChain`` has the active settings of authorization.
     package let settings: AccessSettings
@@ -40,6 +41,7 @@ package final class AccessControl: Sendable {
         self.bans = if let bans { bans } else { try BanTable(path: path("banned.json")) }
         accounts = try AccountTable(path: path("accounts.json"))
         chainTable = try ChainTable(path: path(ChainTable.fileName))
+        secretTable = try SecretTable(path: path(SecretTable.fileName))
         flapping =
             settings.flapping.isEnabled
             ? FlappingDetector(maximum: settings.flapping.maximumCount, window: settings.flapping.window.inMilliseconds)
