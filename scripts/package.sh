@@ -21,6 +21,7 @@ scripts/install-help.sh "$binary" "$root/usr" vendor-completions
 # Times of the folder's files, so that one commit gives one package.
 sed 's|^  data_dir: data .*|  data_dir: /var/lib/sluice|' sluice.yaml >"$root/etc/sluice/sluice.yaml"
 install -m 644 rules/*.yaml "$root/etc/sluice/rules/"
+install -m 600 packaging/sluice.env "$root/etc/sluice/"
 install -m 644 packaging/sluice.service "$root/usr/lib/systemd/system/"
 install -m 644 packaging/prometheus/alerts.yml "$root/usr/share/doc/sluice/"
 scripts/notices.sh "$binary" "$root/usr/share/doc/sluice"

@@ -19,8 +19,10 @@ struct FirstCommands {
             let status = running.first { $0.id == listener.id }
             if let commands = status.flatMap({ FirstCommands(listener, $0, chain) }) { return commands.lines }
         }
-        return configured.filter { $0.proxyMode == .on }.map {
-            "Clients reach \($0.id) only through a proxy that sends the PROXY header (proxy_protocol: on)."
+        return configured.filter { $0.proxyMode == .on }.map { listener in
+            let place = listener.publicEndpoint.urls.first.map { ", at \($0)" } ?? ""
+            return
+                "Clients reach \(listener.id) only through a proxy that sends the PROXY header (proxy_protocol: on)\(place)."
         }
     }
 

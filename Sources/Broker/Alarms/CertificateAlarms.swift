@@ -10,6 +10,8 @@ package struct CertificateUser: Sendable {
         case loaded([Validity])
         /// A PEM file that is read for each new connection.
         case file(String)
+        /// A PEM file with a copy of what a proxy presents.
+        case copy(String)
     }
 
     /// Ends its alarms' names: `listener:ssl:default`, `dashboard`, `sink:http:alerts`.
@@ -36,11 +38,18 @@ package final class CertificateAlarms: Sendable {
     private let alarms: AlarmTable
     private let users = Mutex<[Owner: [CertificateUser]]>([:])
     private let checked = Mutex<Files>([:])
+    /// The same, for readers that must not wait for a file.
+    private let published = Mutex<Files>([:])
 
     package init(_ alarms: AlarmTable) { self.alarms = alarms }
 
     /// Takes effect with the next update.
     package func setUsers(_ current: [CertificateUser], of owner: Owner) { users.withLock { $0[owner] = current } }
+
+    /// Of a user's file, as the last update has read it.
+    func validities(inFile path: String?) -> [Validity] {
+        path.flatMap { path in published.withLock { $0[path]?.validities } } ?? []
+    }
 
     /// Blocks on the files that have changed.
     /// - Parameter now: seconds since 1970.
@@ -60,13 +69,14 @@ package final class CertificateAlarms: Sendable {
                 types.certificateExpiring.kind, types.certificateInvalid.kind, types.revocationListInvalid.kind,
                 with: worst)
             checked = next
+            published.withLock { $0 = next }
         }
     }
 
     private static func validities(of user: CertificateUser, _ last: Files, _ next: inout Files) -> [Validity] {
         switch user.certificates {
         case .loaded(let validities): return validities
-        case .file(let path):
+        case .file(let path), .copy(let path):
             var file = next[path] ?? last[path]
             if case let version = FileVersion(path), version != file?.version {
                 file = (version, (try? TLSFile(path).validities()) ?? file?.validities ?? [])
@@ -78,11 +88,14 @@ package final class CertificateAlarms: Sendable {
 
     private static func problem(_ found: CertificateProblem, of user: CertificateUser) -> Problem {
         let validity = found.validity
+        var next = found.remedy + (user.reloadCommand.map { ", and run: \($0)" } ?? "")
+        if case .copy = user.certificates {
+            next = "renew the proxy's certificate, and then this copy of it; sluice init renew prints the steps"
+        }
         let fault: CertificateFault = (
             user: user.id, file: validity.file, subject: validity.subject,
             validFrom: Validity.text(ofSeconds: validity.start), validUntil: Validity.text(ofSeconds: validity.end),
-            reason: found.description.escaped,
-            next: found.remedy + (user.reloadCommand.map { ", and run: \($0)" } ?? "")
+            reason: found.description.escaped, next: next
         )
         guard validity.kind == .certificate else { return Alarms.clients.revocationListInvalid(fault) }
         return found.isInvalid ? Alarms.clients.certificateInvalid(fault) : Alarms.clients.certificateExpiring(fault)

@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import Listeners
+import NodeConfig
 
 /// Updates the node's ``CertificateAlarms`` each second. It has its own thread, because it blocks on files.
 ///
@@ -34,8 +35,10 @@ final class CertificateMonitor: @unchecked Sendable {
     }
 
     private func check() {
-        alarms.setUsers(
-            listeners.map { CertificateUser("listener:\($0.context.id)", .loaded($0.validities)) }, of: .listeners)
+        let own = listeners.map { CertificateUser("listener:\($0.context.id)", .loaded($0.validities)) }
+        // All copies have one alarm, since listeners usually share a proxy.
+        let copies = listeners.compactMap(\.options.publicEndpoint.certificateFile)
+        alarms.setUsers(own + copies.map { CertificateUser("proxy", .copy($0)) }, of: .listeners)
         alarms.setUsers(
             (access?.statuses ?? []).compactMap { entry in
                 entry.clientCertificateFile.map { CertificateUser(entry.name, .file($0)) }

@@ -119,6 +119,7 @@ extension BrokerConfiguration {
         let keys = KeySection(values)
         var configuration = BrokerConfiguration(keys, catalogue: schema.catalogue)
         configuration.shared = shared ?? SharedSettings()
+        configuration.isFromInit = source.bytes.starts(with: setupMark.utf8)
         configuration.checkAddresses(&context)
         for file in keys.files where environment.readFile(file.path) == nil {
             context.report(file.node.problem(.unreadableFile, "the file \(file.path) cannot be read"))

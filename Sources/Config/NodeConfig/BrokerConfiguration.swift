@@ -25,6 +25,8 @@ package struct BrokerConfiguration: Sendable {
     package var access: AccessSettings
     /// The part that is set for all nodes of the cluster.
     package var shared = SharedSettings()
+    /// Whether the file begins with ``setupMark``.
+    package var isFromInit = false
     /// Every key with its value and origin, without secrets.
     package let report: ConfigReport
     /// A closure, so that printing a configuration does not print the secrets among its raw values.
@@ -32,6 +34,9 @@ package struct BrokerConfiguration: Sendable {
 
     /// Whether the node waits for others: a configuration without a cluster has no port for them.
     package var isClustered: Bool { cluster.isConfigured || node.role == .replicant || rules.source == .cluster }
+
+    /// How `sluice init` begins a configuration file.
+    package static let setupMark = "# Written by sluice init"
 
     /// Every key at its default, and no listener.
     package static let defaults = BrokerConfiguration(KeySection(), catalogue: .builtIn)
@@ -126,6 +131,7 @@ package struct BrokerConfiguration: Sendable {
         var adopted = BrokerConfiguration(
             KeySection(values().adoptingLiveKeys(of: other.values())), catalogue: access.catalogue)
         adopted.shared = other.shared
+        adopted.isFromInit = isFromInit
         return adopted
     }
 }

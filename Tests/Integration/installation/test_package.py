@@ -73,6 +73,8 @@ def test_its_configuration_names_the_folder_of_the_service(installed):
     assert "\n  data_dir: /var/lib/sluice\n" in text
     assert "StateDirectory=sluice\n" in (installed / UNIT).read_text()
     assert (installed / UNIT).read_text() == SERVICE.read_text()
+    assert "EnvironmentFile=-/etc/sluice/sluice.env\n" in SERVICE.read_text()
+    assert (installed / "etc/sluice/sluice.env").stat().st_mode & 0o777 == 0o600
 
 
 def test_its_service_comes_back_after_a_reload_that_came_too_early():
@@ -80,10 +82,11 @@ def test_its_service_comes_back_after_a_reload_that_came_too_early():
     assert "RestartForceExitStatus=SIGHUP\n" in SERVICE.read_text()
 
 
-def test_its_service_has_no_privileges_and_keeps_its_files_to_itself():
+def test_its_service_may_only_bind_low_ports_and_keeps_its_files_to_itself():
     # Of two values the later one counts.
     settings = dict(line.split("=", 1) for line in SERVICE.read_text().splitlines() if "=" in line and not line.startswith("#"))
-    essential = {"DynamicUser": "yes", "User": None, "CapabilityBoundingSet": "", "AmbientCapabilities": None, "NoNewPrivileges": "yes",
+    essential = {"DynamicUser": "yes", "User": None, "NoNewPrivileges": "yes",
+                 "CapabilityBoundingSet": "CAP_NET_BIND_SERVICE", "AmbientCapabilities": "CAP_NET_BIND_SERVICE",
                  "ProtectSystem": "strict", "ProtectHome": "yes", "PrivateDevices": "yes", "RestrictAddressFamilies": "AF_INET AF_INET6 AF_UNIX",
                  "StateDirectoryMode": "0700", "UMask": "0027", "LimitCORE": "0"}
     assert {name: settings.get(name) for name in essential} == essential

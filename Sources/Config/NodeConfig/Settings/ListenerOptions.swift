@@ -66,6 +66,7 @@ package struct ListenerOptions: Sendable {
     /// Of all clients together.
     package var totalRates: ReceiveRates
     package var reference: Reference
+    package let publicEndpoint: PublicEndpoint
     package var tls: TLSOptions?
 
     package var webSocketPath: String
@@ -229,6 +230,7 @@ package struct ListenerOptions: Sendable {
             // Clients that come without the proxy would be refused.
             case nil: proxyMode == .on ? .hidden : .automatic
             }
+        publicEndpoint = PublicEndpoint(keys)
         if kind == .tcp {
             _ = keys.declare(
                 "transport", FieldType<Transport>.choice, default: .epoll, emqx: .absent, doc: "Has no effect.")
