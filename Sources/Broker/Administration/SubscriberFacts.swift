@@ -1,3 +1,5 @@
+package import Access
+
 /// How well a session keeps up with its messages. Making it takes constant time and no allocation.
 package struct SubscriberFacts: Sendable {
     package var isConnected = true
@@ -12,6 +14,8 @@ package struct SubscriberFacts: Sendable {
     package var limits: QueueLimits
     /// Why it has recently dropped a message.
     package var loss: LossCause?
+    /// Its latest denied message, while all of its messages are denied.
+    package var denial: Refusal?
 
     init(_ session: Session, shard: Shard) {
         limits = shard.context.settings.queueLimits
@@ -21,6 +25,11 @@ package struct SubscriberFacts: Sendable {
         queued = session.queue.count + (session.registration?.queuedCount ?? 0)
         queuedBytes = session.queue.bytes
         loss = session.statistics.recentLoss(now: shard.context.wall)
+        if let denied = session.statistics.denials[.publishDenied],
+            shard.authorizer.denials.publishers.isReported(key: session.publisherKey, now: shard.context.now)
+        {
+            denial = denied.latest.first
+        }
         guard let writer = session.writer else { return }
         maxInflight = writer.limits.receiveMaximum
         for qos in 0..<3 { sent += writer.traffic.messages[qos] }

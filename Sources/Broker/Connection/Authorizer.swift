@@ -10,8 +10,15 @@ struct AuthorizationState {
     /// Made on first use.
     fileprivate var decisions: Decisions?
     fileprivate var allowedPublishes = AllowedPublishes()
+    /// Whether ``DeniedPublishers`` knows that its last message was allowed.
+    fileprivate var isLastAllowed = false
 
     func deallocate() { allowedPublishes.deallocate() }
+
+    fileprivate mutating func forgetAllowedPublishes() {
+        allowedPublishes.deallocate()
+        allowedPublishes = AllowedPublishes()
+    }
 }
 
 private final class Decisions {
@@ -54,6 +61,7 @@ final class Authorizer {
     /// Milliseconds between two of a shard's log lines about a message that was dropped without a word to its client.
     private static let dropLineInterval: Int64 = 60_000
 
+    let denials: Denials
     private let context: ShardContext
     private let access: AccessControl?
     private let rules: RuleStage
@@ -66,11 +74,12 @@ final class Authorizer {
     private var nextDropLine = Int64.min
 
     init(
-        access: AccessControl?, rules: RuleStage, events: ClientRuleEvents, scheduler: TaskScheduler,
+        access: AccessControl?, denials: Denials, rules: RuleStage, events: ClientRuleEvents, scheduler: TaskScheduler,
         records: (any SessionRecording)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
+        self.denials = denials
         self.rules = rules
         self.events = events
         self.scheduler = scheduler
@@ -87,8 +96,7 @@ final class Authorizer {
     /// Has the sources asked again for each of the client's topics.
     func clearCache(of connection: Connection) {
         connection.authorization.decisions?.generation = 0
-        connection.authorization.deallocate()
-        connection.authorization.allowedPublishes = AllowedPublishes()
+        connection.authorization.forgetAllowedPublishes()
     }
 
     /// Sets or replaces a client's identity, and drops the decisions for the previous one.
@@ -136,14 +144,35 @@ final class Authorizer {
             }
             decisions?.answers.removeAll()
             report(decision, request, session: session, connection: connection)
-            if !decision.isAllowed { try refuse(packet, topic: topic, isFailure: decision.isFailure, connection) }
-            return decision.isAllowed
+            guard decision.isAllowed else {
+                let refusal = recordDenied(request, decision, session: session, connection: connection)
+                try refuse(packet, refusal, isFailure: decision.isFailure, connection)
+                return false
+            }
+            if !exchange(&connection.authorization.isLastAllowed, with: true) {
+                denials.publishers.noteAllowed(key: session.publisherKey)
+            }
+            return true
         }
+    }
+
+    private func recordDenied(
+        _ request: AccessRequest, _ decision: AccessDecision, session: Session, connection: Connection
+    ) -> Refusal {
+        let refusal = denials.record(
+            .publishDenied, topic: request.topic, decision, by: session.publisher, in: session, at: context.wall)
+        // An authorizer that fails has an alarm of its own.
+        guard !decision.isFailure, let client = connection.authorization.client else { return refusal }
+        denials.publishers.noteDenied(request, refusal, of: client, key: session.publisherKey, now: context.now)
+        // The next allowed message must take the slow path, which ends the streak.
+        connection.authorization.isLastAllowed = false
+        connection.authorization.forgetAllowedPublishes()
+        return refusal
     }
 
     /// An MQTT 3 acknowledgement cannot refuse. It ends a denied message, but one without a decision has to be sent again, so
     /// the connection is closed instead. [MQTT3-3.3.5-2] [MQTT3-4.8.0-2]
-    private func refuse(_ packet: PublishView, topic: Bytes, isFailure: Bool, _ connection: Connection)
+    private func refuse(_ packet: PublishView, _ refusal: Refusal, isFailure: Bool, _ connection: Connection)
         throws(ProtocolViolation)
     {
         context.counters.publishesDenied.add(1)
@@ -160,8 +189,9 @@ final class Authorizer {
             context.lines.warning(
                 "Access rules denied a message; with MQTT 3 or QoS 0 its client is not told.",
                 metadata: [
-                    "client.id": "\((connection.authorization.client?.clientID ?? "").bounded)",
-                    "mqtt.topic": "\(String(decoding: topic, as: UTF8.self).bounded)",
+                    "client.id": "\(refusal.clientid ?? "")", "client.username": "\(refusal.username ?? "")",
+                    "client.peer": "\(refusal.peer)", "mqtt.topic": "\(refusal.topic ?? "")",
+                    "reason": "\(refusal.detail ?? "")",
                 ])
         }
     }
@@ -201,6 +231,10 @@ final class Authorizer {
             }
             guard !decision.isAllowed else { continue }
             context.counters.subscribesDenied.add(1)
+            _ = withBytes(filter) {
+                denials.record(
+                    .subscriptionDenied, topic: $0, decision, by: session.publisher, in: session, at: context.wall)
+            }
             denied[index] = .notAuthorized
         }
         if denied.values.contains(.notAuthorized), disconnectsOnDenial {
@@ -242,8 +276,8 @@ final class Authorizer {
         {
             return .decided(answer)
         }
-        if let (isAllowed, until) = decisions.cache?.find(request.topic, hash: hash, flags: flags, now: context.now) {
-            return .decided(AccessDecision(isAllowed: isAllowed, source: .cache), until: until)
+        if let (decision, until) = decisions.cache?.find(request.topic, hash: hash, flags: flags, now: context.now) {
+            return .decided(decision, until: until)
         }
         let chain = access.authorizationChain
         switch chain.decide(client, request, isCounted: isCounted) {
@@ -262,9 +296,7 @@ final class Authorizer {
         if isCounted { context.counters.authorizationCacheMisses.add(1) }
         for filter in chain.settings.cacheExcludes
         where withBytes(filter, { TopicSyntax.matches(filter: $0, topic: request.topic) }) { return }
-        cache.store(
-            request.topic, hash: hash, flags: request.flags, isAllowed: decision.isAllowed,
-            now: context.now)
+        cache.store(request.topic, hash: hash, flags: request.flags, decision: decision, now: context.now)
     }
 
     private func ask(
@@ -314,10 +346,13 @@ final class Authorizer {
                 connection, session: session, action: request.action, topic: request.topic, result: decision)
         }
         guard !decision.isAllowed else { return }
+        if decision.source == .cache { access?.authorizationChain.countCached(denial: decision) }
+        if decision.origin == .byDefault, !decision.isFailure { counters.noMatchDenied.add(1) }
         context.lines.debug(
             "A client's action was denied.",
             metadata: [
                 "client.id": "\((connection.authorization.client?.clientID ?? "").escaped)",
+                "client.username": "\(JSONWebToken.hidden(inName: session.username)?.bounded ?? "")",
                 "action": "\(request.action.rawValue)",
                 "mqtt.topic": "\(String(decoding: request.topic, as: UTF8.self).escaped)",
             ])

@@ -85,6 +85,7 @@ final class ShardCounters: Sendable {
     let authorizationNoMatch = Counter()
     let matchedAllow = Counter()
     let matchedDeny = Counter()
+    let noMatchDenied = Counter()
     let publishesDenied = Counter()
     let subscribesDenied = Counter()
     let willsDenied = Counter()
@@ -231,6 +232,7 @@ final class ShardCounters: Sendable {
             ("authorization.cache_miss", authorizationCacheMisses.current),
             ("authorization.superuser", authorizationSuperuser.current),
             ("authorization.nomatch", authorizationNoMatch.current),
+            ("authorization.nomatch_deny", noMatchDenied.current),
             ("authorization.matched_allow", matchedAllow.current), ("authorization.matched_deny", matchedDeny.current),
             ("packets.publish.auth_error", publishesDenied.current),
             ("packets.subscribe.auth_error", subscribesDenied.current),

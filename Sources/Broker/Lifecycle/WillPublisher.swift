@@ -10,6 +10,7 @@ final class WillPublisher {
         let will: Will
         let session: Session
         let client: ClientAccess?
+        let publisher: Publisher
         let connectedAt: Int64
         /// Monotonic milliseconds.
         let at: Int64
@@ -19,6 +20,7 @@ final class WillPublisher {
     let undecided: UndecidedWills
     private let context: ShardContext
     private let access: AccessControl?
+    private let denials: Denials
     private let registry: ClientRegistry
     private let topics: SpecialTopics
     private let pipeline: PublishPipeline
@@ -29,13 +31,15 @@ final class WillPublisher {
     private let commits: (any CommitOrdering)?
 
     init(
-        access: AccessControl?, registry: ClientRegistry, topics: SpecialTopics, pipeline: PublishPipeline,
+        access: AccessControl?, denials: Denials, registry: ClientRegistry, topics: SpecialTopics,
+        pipeline: PublishPipeline,
         retained: RetainedPublisher, admission: PublishAdmission,
         scheduler: TaskScheduler, records: (any SessionRecording)?, ownership: (any SessionOwnership)?,
         commits: (any CommitOrdering)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
+        self.denials = denials
         self.registry = registry
         self.topics = topics
         self.pipeline = pipeline
@@ -118,7 +122,8 @@ final class WillPublisher {
     /// - Parameter done: called after the will has been published, denied or dropped.
     private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping (StorageEffect) -> Void) {
         let due = DueWill(
-            will: will, session: session, client: session.access, connectedAt: session.connectedAt, at: context.now)
+            will: will, session: session, client: session.access, publisher: session.publisher,
+            connectedAt: session.connectedAt, at: context.now)
         authorize(due) { [self] isAllowed in
             if !isAllowed { context.counters.willsDenied.add(1) }
             done(isAllowed ? publish(will, of: session) : [])
@@ -132,21 +137,33 @@ final class WillPublisher {
         let view = due.will.message.view
         let mounted = topics.authorizedTopic(view.topic)
         let topic = due.client?.unmounted(mounted) ?? mounted
-        guard topics.isOpenToClients(topic) else { return done(false) }
+        guard topics.isOpenToClients(topic) else {
+            return finish(due, AccessDecision(isAllowed: false, source: .byDefault), done)
+        }
         guard let access, access.authorizes, let client = due.client, !client.isSuperuser else { return done(true) }
         let request = AccessRequest(.publish, topic: topic, qos: view.traits.qos, isRetained: view.traits.isRetained)
         let chain = access.authorizationChain
         switch chain.decide(client, request) {
-        case .decided(let decision): done(decision.isAllowed)
+        case .decided(let decision): finish(due, decision, done)
         case .asks(let source):
-            questions.ask(source, of: chain, client, AccessQuestion(request)) { [self] isAllowed in
-                if let isAllowed { return done(isAllowed) }
+            questions.ask(source, of: chain, client, AccessQuestion(request)) { [self] decision in
+                if let decision { return finish(due, decision, done) }
                 undecided.add(
                     UndecidedWills.Entry(
                         clientID: due.session.clientID, dueAt: due.at, isObsolete: { self.hasReconnected(since: due) },
                         retry: { self.authorize(due, done: done) }, drop: { done(false) }))
             }
         }
+    }
+
+    private func finish(_ due: DueWill, _ decision: AccessDecision, _ done: (_ isAllowed: Bool) -> Void) {
+        if !decision.isAllowed {
+            let mounted = topics.authorizedTopic(due.will.message.view.topic)
+            denials.record(
+                .willDenied, topic: due.client?.unmounted(mounted) ?? mounted, decision, by: due.publisher,
+                in: due.session.attachedShard == context.index ? due.session : nil, at: context.wall)
+        }
+        done(decision.isAllowed)
     }
 
     /// Of another node, this is known only if it has taken the session.

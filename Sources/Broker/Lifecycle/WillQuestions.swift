@@ -13,7 +13,7 @@ final class WillQuestions {
         let question: AccessQuestion
         /// Monotonic milliseconds.
         let deadline: Int64
-        let done: (_ isAllowed: Bool?) -> Void
+        let done: (AccessDecision?) -> Void
     }
 
     /// For the node. Further wills get no decision, like those that have been queued for ``maxWait`` milliseconds.
@@ -38,7 +38,7 @@ final class WillQuestions {
     /// - Parameter done: called once; with nil if the authorizer has failed, or could not be asked in time.
     func ask(
         _ source: Int, of chain: AuthorizationChain, _ client: ClientAccess, _ question: AccessQuestion,
-        done: @escaping (_ isAllowed: Bool?) -> Void
+        done: @escaping (AccessDecision?) -> Void
     ) {
         guard queue.count < Self.maxQueued / context.shardCount else { return done(nil) }
         queue.append(
@@ -53,15 +53,15 @@ final class WillQuestions {
         while let next = queue.first, askedCount < max(2, 2 * (next.chain.poolSize ?? 0) / context.shardCount) {
             queue.removeFirst()
             askedCount += 1
-            let answered = scheduler.callback { [self] (isAllowed: Bool?) in
+            let answered = scheduler.callback { [self] (decision: AccessDecision?) in
                 askedCount -= 1
-                if isAllowed != nil { decidedCount += 1 }
-                hasLastFailed = isAllowed == nil
-                next.done(isAllowed)
+                if decision != nil { decidedCount += 1 }
+                hasLastFailed = decision == nil
+                next.done(decision)
                 askNext()
             }
             if context.now < next.deadline {
-                next.chain.ask(next.source, next.client, next.question) { answered($0.isFailure ? nil : $0.isAllowed) }
+                next.chain.ask(next.source, next.client, next.question) { answered($0.isFailure ? nil : $0) }
             } else {
                 answered(nil)
             }

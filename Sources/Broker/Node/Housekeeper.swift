@@ -58,6 +58,7 @@ final class Housekeeper: @unchecked Sendable {
         ruleAlarms.update(node.core.rules.active.rules, in: node.alarms, now: time.now)
         payloadAlarms.update(node.core.rules.active.checks, in: node.alarms, now: time.now)
         node.services.losses.update(node.alarms, now: time.now)
+        node.services.denials.publishers.update(node.alarms, access: node.access, now: time.now)
         node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
             return

@@ -29,8 +29,14 @@ package struct ListenerStatus: Sendable {
     package let certificateExpiresAt: Int64?
     /// The worst among its certificates and revocation lists.
     package let certificateProblem: CertificateProblem?
+    /// Of connections before MQTT began, and of its clients' requests.
+    package let refusals: [RefusalTally.Entry]
 
-    init(_ context: ListenerContext, address: String, isRunning: Bool, login: ListenerLogin?, validities: [Validity]) {
+    init(
+        _ context: ListenerContext, address: String, isRunning: Bool, login: ListenerLogin?, validities: [Validity],
+        denials: RefusalTally
+    ) {
+        refusals = context.refusals.entries + denials.entries
         certificateExpiresAt = validities.filter { $0.kind == .certificate }.map(\.end).min()
         certificateProblem = CertificateProblem.all(in: validities, now: WallClock.microseconds / 1_000_000).first
         self.login = login

@@ -1,4 +1,4 @@
-import Access
+package import Access
 import Buffers
 import DequeModule
 import Listeners
@@ -244,6 +244,7 @@ package struct SessionStatistics: Sendable {
     package internal(set) var droppedTooLarge = 0
     /// The client's QoS 2 messages whose PUBREL did not come in time.
     package internal(set) var releaseTimeouts = 0
+    package internal(set) var denials = RefusalTally()
     /// The time is in milliseconds since 1970.
     var lastLoss: (at: Int64, cause: LossCause)?
 

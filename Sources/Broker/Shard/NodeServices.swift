@@ -24,6 +24,7 @@ final class NodeServices: @unchecked Sendable {
     /// For log lines that clients can cause.
     let lines: LogThrottle
     let refusals: RefusalLog
+    let denials = Denials()
     let losses: SessionLossAlarms
 
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {

@@ -118,7 +118,8 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, recorder: delayedRecorder, context: context)
 
         wills = WillPublisher(
-            access: access, registry: registry, topics: topics, pipeline: pipeline, retained: retained,
+            access: access, denials: node.denials, registry: registry, topics: topics, pipeline: pipeline,
+            retained: retained,
             admission: admission, scheduler: scheduler, records: persistence?.records,
             ownership: persistence?.ownership, commits: commits, context: context)
         sessions = SessionTable(
@@ -137,7 +138,8 @@ final class Shard: @unchecked Sendable {
         let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
         let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
         authorizer = Authorizer(
-            access: access, rules: rules, events: ruleEvents, scheduler: scheduler, records: persistence?.records,
+            access: access, denials: node.denials, rules: rules, events: ruleEvents, scheduler: scheduler,
+            records: persistence?.records,
             context: context)
         let subscriptions = SubscriptionHandler(
             router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,

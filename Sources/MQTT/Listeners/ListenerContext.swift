@@ -45,7 +45,10 @@ package final class ListenerContext: Sendable {
     /// Of proxies and addresses: a line of a kind and listener in ten seconds.
     private let lines: LogThrottle
     /// Of client certificates: five lines in ten seconds, since their reasons differ.
-    private let refusals: LogThrottle
+    private let certificateLines: LogThrottle
+    /// Of handshakes and upgrades, which scanners fail all day: a line of a cause in a minute.
+    private let setupLines: LogThrottle
+    private let tally = Mutex(RefusalTally())
     /// Nil where an address may have any number of connections.
     private let places: AddressPlaces?
     /// An operator has closed it: it takes no clients, also none whose connections have come already.
@@ -83,7 +86,8 @@ package final class ListenerContext: Sendable {
         sharedLimiter = SharedReceiveLimiter(options.totalRates, now: MonotonicClock.milliseconds)
         places = options.maxConnectionsPerAddress == .max ? nil : AddressPlaces(limit: options.maxConnectionsPerAddress)
         lines = LogThrottle(logger, burst: 1)
-        refusals = LogThrottle(logger)
+        certificateLines = LogThrottle(logger)
+        setupLines = LogThrottle(logger, burst: 1, window: 60_000)
     }
 
     // MARK: Numbers
@@ -158,23 +162,53 @@ package final class ListenerContext: Sendable {
 
     func sayNoHeader(from peer: String) { say(.late, peer: peer) }
 
-    // MARK: Lines
+    // MARK: Refusals
+
+    /// The connections that were refused before MQTT began.
+    package var refusals: RefusalTally { tally.withLock { $0 } }
+
+    /// Counts and logs a failed TLS handshake or a refused WebSocket upgrade.
+    func noteRefusal(_ cause: RefusalCause, from peer: String, detail: String? = nil) {
+        count(cause, from: peer, detail: detail)
+        let summary = cause.kind == .handshake ? "A TLS handshake failed." : "A WebSocket upgrade was refused."
+        var metadata: Logger.Metadata = ["listener.id": "\(id)", "client.peer": "\(peer)"]
+        if let detail { metadata["error"] = "\(detail.bounded)" }
+        // Browsers and health checks send plain HTTP requests.
+        setupLines.log(cause == .notUpgrade ? .info : .warning, "\(summary) \(cause.message)", metadata: metadata)
+    }
+
+    private func count(_ cause: RefusalCause, from peer: String, detail: String?) {
+        let refusal = Refusal(at: WallClock.microseconds / 1000, peer: peer, detail: detail?.bounded)
+        tally.withLock { $0.add(refusal, cause) }
+    }
 
     /// - Parameter subject: nil if the client sent no certificate.
-    func logRefusedCertificate(_ subject: String?, from peer: String, reason: String) {
+    func noteRefusedCertificate(_ cause: RefusalCause, subject: String?, from peer: String, reason: String) {
+        count(cause, from: peer, detail: subject.map { "\(reason) (\($0))" } ?? reason)
         var metadata: Logger.Metadata = ["listener.id": "\(id)", "client.peer": "\(peer)", "error": "\(reason)"]
-        if let subject { metadata["certificate.subject"] = "\(subject)" }
-        refusals.warning("A client certificate was refused.", metadata: metadata)
+        if let subject { metadata["certificate.subject"] = "\(subject.bounded)" }
+        certificateLines.warning("A client certificate was refused.", metadata: metadata)
     }
 
     /// Says how many lines were left out lately.
     package func flushLines() {
         lines.flush()
-        refusals.flush()
+        certificateLines.flush()
+        setupLines.flush()
     }
 
     private enum Notice: Hashable {
         case unasked, untrusted, absent, malformed, late, crowded
+
+        var cause: RefusalCause? {
+            switch self {
+            case .unasked: .proxyHeaderUnexpected
+            case .untrusted: .proxyUntrusted
+            case .absent, .late: .proxyHeaderMissing
+            case .malformed: .proxyHeaderMalformed
+            case .crowded: nil
+            }
+        }
 
         var text: Logger.Message {
             switch self {
@@ -193,6 +227,7 @@ package final class ListenerContext: Sendable {
     }
 
     private func say(_ notice: Notice, peer: String, error: String? = nil) {
+        if let cause = notice.cause { count(cause, from: peer, detail: notice == .malformed ? error : nil) }
         var metadata: Logger.Metadata = ["listener.id": "\(id)", "client.peer": "\(peer)"]
         if let error { metadata["error"] = "\(error)" }
         lines.warning(notice.text, metadata: metadata)

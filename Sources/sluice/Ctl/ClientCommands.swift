@@ -33,9 +33,10 @@ struct ClientCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(ClientOperations.show, Target(id: clientID)) { client in
-                guard !Terminal.isForPeople() else { return details(client) }
+                let refusals = client.refusals?.section() ?? ""
+                guard !Terminal.isForPeople() else { return details(client) + refusals }
                 let needsAttention = client.health?.state.needsAttention == true
-                return line(client, withNode: false) + "\n" + (needsAttention ? client.health.section : "")
+                return line(client, withNode: false) + "\n" + (needsAttention ? client.health.section : "") + refusals
             }
         }
     }

@@ -114,7 +114,11 @@ struct ListenerCommands: ParsableCommand {
                     ("login", listener.login.map { "\($0.state.rawValue) (\($0.reason.text))" } ?? "unknown"),
                     ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
                 ])
-            return String("\(listener.id)\n\(fields)\(listener.health.fields(width: 21))".dropLast())
+            let counts = Text.fields(
+                width: 21,
+                RefusalKind.allCases.map { ($0.rawValue, listener.refusals?.count(of: $0).description ?? "unknown") })
+            let latest = listener.refusals?.section(indent: "  ") ?? ""
+            return String("\(listener.id)\n\(fields)\(counts)\(listener.health.fields(width: 21))\(latest)".dropLast())
         }
 
         private func row(_ listener: NodeOperations.Listener) -> [Cell] {
@@ -130,6 +134,10 @@ struct ListenerCommands: ParsableCommand {
                 Cell("Limit", count: listener.maxConns.integer, .minor),
                 Cell(note: problem?.message), Cell(note: problem?.next.map { "Next: \($0)" }),
             ]
+                + RefusalCause.allCases.indices.map { index in
+                    // Every row has the same number of cells.
+                    Cell(note: listener.refusals?.dropFirst(index).first?.summary)
+                }
         }
     }
 

@@ -1,3 +1,4 @@
+import Access
 import Broker
 import Membership
 
@@ -29,9 +30,11 @@ package struct ClientRecord: ControlMessage {
     package var clientAttrs: [String: String]?
     package var mountpoint: String?
     package var shard: Int
-    /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops are the session's.
+    /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops and denials are the session's.
     package var traffic: [String: Int]
     package var health: Health?
+    /// The session's denied messages, subscriptions and wills; nil from a node that does not count them.
+    package var refusals: [RefusalRecord]?
 
     /// For ``Window/after``.
     package var cursor: [String] { [node, clientid] }
@@ -41,6 +44,7 @@ extension ClientRecord {
     init(_ client: ClientStatus, node: String) {
         let statistics = client.statistics
         var traffic = [
+            "recv_msg.denied": statistics.denials[.publishDenied]?.count ?? 0,
             "recv_msg.dropped": statistics.releaseTimeouts,
             "recv_msg.dropped.await_pubrel_timeout": statistics.releaseTimeouts,
             "send_msg.dropped": statistics.dropped, "send_msg.dropped.expired": statistics.droppedExpired,
@@ -70,7 +74,8 @@ extension ClientRecord {
             disconnectedAt: client.disconnectedAt.map(Int.init),
             clientAttrs: client.attributes.isEmpty ? nil : client.attributes,
             mountpoint: client.mountpoint.isEmpty ? nil : client.mountpoint,
-            shard: client.shard, traffic: traffic, health: .ofSubscriber(client.subscriber))
+            shard: client.shard, traffic: traffic, health: .ofSubscriber(client.subscriber),
+            refusals: statistics.denials.entries.map(RefusalRecord.init).merged)
     }
 }
 

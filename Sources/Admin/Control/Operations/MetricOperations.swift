@@ -44,6 +44,8 @@ package struct MetricsReport: ControlMessage {
     package var bans: Int
     /// Without their errors.
     package var payloads: [PayloadCheckRecord]
+    /// By listener and kind; nil from a node that does not count them.
+    package var refusals: [String: [String: Int]]?
 
     package struct ConnectorState: ControlMessage {
         package var id: String
@@ -141,6 +143,9 @@ package enum MetricOperations {
                 var record = record
                 record.latestErrors = []
                 return record
+            },
+            refusals: Dictionary(node.listeners.map { ($0.id, $0.refusals.map(RefusalRecord.init).counts) }) {
+                first, _ in first
             })
     }
 

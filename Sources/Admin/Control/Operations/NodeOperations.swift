@@ -62,6 +62,8 @@ package enum NodeOperations {
         package var refusedByAddress: Int
         package var login: LoginRecord?
         package var details: ListenerDetails?
+        /// Nil from a node that does not count them.
+        package var refusals: [RefusalRecord]?
         /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
         package var health: Health?
     }
@@ -140,7 +142,8 @@ package enum NodeOperations {
                 id: $0.id, listenOn: $0.address, running: $0.isRunning, currentConn: $0.current,
                 maxConns: limit($0.max),
                 maxConnsPerAddress: limit($0.maxPerAddress), refused: $0.refused, refusedByAddress: $0.refusedByAddress,
-                login: LoginRecord($0), details: ListenerDetails($0, among: configured))
+                login: LoginRecord($0), details: ListenerDetails($0, among: configured),
+                refusals: $0.refusals.map(RefusalRecord.init).merged)
         }
     }
 

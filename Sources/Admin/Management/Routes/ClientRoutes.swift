@@ -149,6 +149,7 @@ enum ClientRoutes {
             "mountpoint": JSONValue(text: client.mountpoint),
         ]
         members["health"] = try JSONValue(record: client.health ?? .notReported)
+        members["refusals"] = try client.refusals.map { try JSONValue(record: $0) }
         members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
         guard let fields = request.strings("fields")?.flatMap({ $0.split(separator: ",") }), !fields.contains("all")

@@ -17,6 +17,22 @@ enum ListenerRoutes {
         /// Nil in a summary by type, and so are the details.
         var login: LoginRecord?
         var details: ListenerDetails?
+        /// Also nil from a node that does not count them.
+        var refusals: [RefusalRecord]?
+    }
+    /// Of the nodes that are not unknown.
+    struct Refusals: ControlMessage {
+        /// By kind.
+        var counts: [String: Int]
+        var causes: [RefusalRecord]
+        /// The nodes that did not answer, or whose version does not count.
+        var unknownNodes: [String]
+
+        init(_ nodes: [NodeListener], missing: [String]) {
+            causes = nodes.flatMap { $0.refusals ?? [] }.merged
+            counts = causes.counts
+            unknownNodes = (missing + nodes.filter { $0.refusals == nil }.map(\.node)).sorted()
+        }
     }
     /// Of all nodes.
     struct Login: ControlMessage {
@@ -36,6 +52,7 @@ enum ListenerRoutes {
         var running: Bool
         var status: ListenerState
         var login: Login
+        var refusals: Refusals
         var health: Health
         var nodeStatus: [NodeListener]
     }
@@ -91,14 +108,14 @@ enum ListenerRoutes {
                     status: .init(
                         running: $0.listener.running, currentConnections: $0.listener.currentConn,
                         maxConnections: $0.listener.maxConns), bind: $0.listener.listenOn, login: $0.listener.login,
-                    details: $0.listener.details)
+                    details: $0.listener.details, refusals: $0.listener.refusals)
             }
             let total = ListenerState(sum: nodes.map(\.status))
             return Listener(
                 id: id, type: String(id.prefix { $0 != ":" }), name: String(id.drop { $0 != ":" }.dropFirst()),
                 bind: entries[0].listener.listenOn,
                 running: total.running, status: total, login: Login(nodes, missing: request.missingNodes ?? []),
-                health: health(id), nodeStatus: nodes)
+                refusals: Refusals(nodes, missing: request.missingNodes ?? []), health: health(id), nodeStatus: nodes)
         }
     }
 }

@@ -109,6 +109,30 @@ extension Alarms {
                 "further sessions have dropped \(drops.count.counting("message")), such as \(example)")
         }
 
+        package let publisherDenied = AlarmType<DeniedMessages>(
+            "publisher_denied", .warning, .alarms, about: .client,
+            title: ("A client's messages are all denied", "有客户端的消息全部被拒绝"),
+            meaning: (
+                "Access rules [deny every message](listeners.md#refusals) of a client. It ends at once when one is allowed.",
+                "访问规则拒绝了该客户端的每条消息。请更正设备使用的主题，或添加允许该主题的访问规则。"
+            ),
+            quietMinutes: 15
+        ) {
+            Wording($0, subject: $0.clientID, "every message of")
+        }
+
+        package let publishersDenied = AlarmType<(clients: Int, example: DeniedMessages)>(
+            "publishers_denied", .warning, .alarms,
+            title: ("Many clients' messages are all denied", "大量客户端的消息全部被拒绝"),
+            meaning: (
+                "Every message of more than 10 clients on a node is denied. This alarm stands for the rest.",
+                "还有更多客户端的消息全部被拒绝。请更正设备使用的主题，或添加允许这些主题的访问规则。"
+            ),
+            quietMinutes: 15
+        ) {
+            Wording($0.example, subject: nil, "every message of \($0.clients.counting("further client")), such as")
+        }
+
         package let certificateExpiring = AlarmType<CertificateFault>(
             "certificate_expiring", .warning, .certificates, about: .certificateUser,
             title: ("A certificate expires soon", "有证书即将过期"),
@@ -133,7 +157,25 @@ package typealias AccessOutage = (resource: String, listener: String?, entry: St
 /// `reason` is a stable word, which `explanation` puts into a sentence.
 package typealias SessionDrops = (clientID: String, count: Int, reason: String, explanation: String, next: String)
 
+/// `count` messages in a row were denied; `topic` and `reason` are those of the last.
+package typealias DeniedMessages = (
+    clientID: String, username: String?, listener: String, count: Int, topic: String, reason: String
+)
+
 extension Wording {
+    fileprivate init(_ denied: DeniedMessages, subject: String?, _ summary: String) {
+        let user = denied.username.map { "user \($0)" } ?? "no user name"
+        self.init(
+            subject: subject,
+            details: [
+                "clientid": .text(denied.clientID), "username": .text(denied.username ?? ""),
+                "listener": .text(denied.listener), "topic": .text(denied.topic), "denied": .integer(denied.count),
+            ],
+            cause: "access rules deny \(summary) \(denied.clientID) (\(user)): \(denied.count) so far, "
+                + "the last to \(denied.topic), because \(denied.reason)",
+            next: "correct the topic in the device, or add an access rule that allows it: sluice ctl acl --help")
+    }
+
     fileprivate init(_ fault: CertificateFault, effect: String) {
         self.init(
             subject: fault.user,

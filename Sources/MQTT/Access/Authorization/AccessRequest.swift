@@ -37,8 +37,14 @@ package struct AccessDecision: Sendable {
     package var source: AccessSource
     /// Nobody has decided: who had to was not there. Holds for this one request, not for the next.
     package var isFailure: Bool
+    /// The source that has decided, also if the decision comes from the cache.
+    package let origin: AccessSource
+    /// The index of that source in its chain; nil if it is not in one.
+    let link: UInt16?
 
-    package init(isAllowed: Bool, source: AccessSource, isFailure: Bool = false) {
+    package init(isAllowed: Bool, source: AccessSource, isFailure: Bool = false, link: Int? = nil) {
+        origin = source
+        self.link = link.flatMap { UInt16(exactly: $0) }
         self.isAllowed = isAllowed
         self.source = source
         self.isFailure = isFailure
@@ -48,4 +54,14 @@ package struct AccessDecision: Sendable {
     package static let byDefault = AccessDecision(isAllowed: true, source: .byDefault)
 
     package var text: StaticString { isAllowed ? "allow" : "deny" }
+
+    /// Why a denied request was denied, for operators.
+    package var denialReason: String {
+        guard !isFailure else { return "an authorizer gave no decision" }
+        return switch origin {
+        case .byDefault: "no access rule allows it"
+        case .clientInfo: "the rules of the client's login deny it"
+        default: "the authorizer \(origin.rawValue) denies it"
+        }
+    }
 }

@@ -12,7 +12,7 @@ package final class AuthorizationCache {
         var topic = UnsafeMutableRawBufferPointer(start: nil, count: 0)
         /// Action, QoS and retain flag.
         var flags: UInt8 = 0
-        var isAllowed = false
+        var decision = AccessDecision.byDefault
     }
 
     private var entries: UnsafeMutableBufferPointer<Entry>
@@ -50,20 +50,24 @@ package final class AuthorizationCache {
     ///   - hash: of the topic.
     ///   - now: monotonic milliseconds.
     /// - Returns: what was decided and until when that holds; nil when nothing is known, or not any more.
-    package func find(_ topic: Bytes, hash: UInt64, flags: UInt8, now: Int64) -> (isAllowed: Bool, until: Int64)? {
+    package func find(_ topic: Bytes, hash: UInt64, flags: UInt8, now: Int64) -> (
+        decision: AccessDecision, until: Int64
+    )? {
         let base = base(hash)
         for index in base..<base + ways {
             let entry = entries[index]
             if entry.hash == hash, entry.flags == flags, entry.expiresAt > now, entry.topic.count == topic.count,
                 compareBytes(Bytes(entry.topic), topic) == 0
             {
-                return (entry.isAllowed, entry.expiresAt)
+                var decision = entry.decision
+                decision.source = .cache
+                return (decision, entry.expiresAt)
             }
         }
         return nil
     }
 
-    package func store(_ topic: Bytes, hash: UInt64, flags: UInt8, isAllowed: Bool, now: Int64) {
+    package func store(_ topic: Bytes, hash: UInt64, flags: UInt8, decision: AccessDecision, now: Int64) {
         var index = place(hash, flags, topic, now)
         while index == nil, entries.count < limit {
             grow()
@@ -78,7 +82,7 @@ package final class AuthorizationCache {
         entries[slot].topic.copyMemory(from: topic)
         entries[slot].hash = hash
         entries[slot].flags = flags
-        entries[slot].isAllowed = isAllowed
+        entries[slot].decision = decision
         entries[slot].expiresAt = now + timeToLive
     }
 

@@ -35,6 +35,11 @@ package final class AuthorizationChain: Sendable {
         return decide(client, request, from: 0, isCounted: isCounted)
     }
 
+    /// Counts a denial from a connection's cache for the source that had made it.
+    package func countCached(denial: AccessDecision) {
+        if let index = denial.link.map(Int.init), index < links.count { links[index].counts.count(false) }
+    }
+
     /// Whether a client may publish there where nobody says who may what. `$SYS/…` is the broker's alone, [MQTT-4.7.2-1] but for the place
     /// where Mosquitto's bridges say whether they are connected. Any thread.
     package static func isOpenWithoutRules(_ topic: some Sequence<UInt8>) -> Bool {
@@ -50,7 +55,7 @@ package final class AuthorizationChain: Sendable {
             case .remote: return .asks(index)
             }
             if isCounted { links[index].counts.count(decision) }
-            if let decision { return .decided(AccessDecision(isAllowed: decision, source: source)) }
+            if let decision { return .decided(AccessDecision(isAllowed: decision, source: source, link: index)) }
         }
         return .decided(byDefault(client, request))
     }
@@ -79,7 +84,7 @@ package final class AuthorizationChain: Sendable {
             if isCounted { links[index].counts.count(opinion == .none ? nil : opinion == .allows) }
             switch opinion {
             case .allows: return done(AccessDecision(isAllowed: true, source: authorizer.source))
-            case .denies: return done(AccessDecision(isAllowed: false, source: authorizer.source))
+            case .denies: return done(AccessDecision(isAllowed: false, source: authorizer.source, link: index))
             case .fails: return done(AccessDecision(isAllowed: false, source: authorizer.source, isFailure: true))
             case .none: break
             }

@@ -1,7 +1,6 @@
 import Access
 import Buffers
 import ConfigSchema
-import Logging
 import TLS
 
 /// The stages of a connection before MQTT, each optional: PROXY header, TLS handshake, WebSocket upgrade.
@@ -40,20 +39,20 @@ final class ConnectionSetup {
     private let listener: Listener
     private let requestTimeout: Int64
     private let buffers: SocketBuffers
-    private let lines: LogThrottle
     private var stage = Stage.proxyHeader
     private var proxyParser = ProxyHeaderParser(isRequired: false)
     private var requestReader = UpgradeRequestReader(maxSize: ListenerContext.maximumConnectSize)
     private var tls: TLSSession?
     private var received = 0
+    /// Whether the client's first byte begins a TLS handshake; nil until it has sent one.
+    private var speaksTLS: Bool?
 
-    init(_ accepted: Accepted, requestTimeout: Int64, buffers: SocketBuffers, lines: LogThrottle) {
+    init(_ accepted: Accepted, requestTimeout: Int64, buffers: SocketBuffers) {
         listener = accepted.listener
         endpoints = accepted.endpoints
         needsHandshake = accepted.listener.certificates != nil
         self.requestTimeout = requestTimeout
         self.buffers = buffers
-        self.lines = lines
         switch accepted.opening {
         case .client: expectsProxyHeader = false
         case .header(let isRequired):
@@ -71,8 +70,9 @@ final class ConnectionSetup {
     func feed(_ bytes: Bytes, now: Int64) -> Progress {
         received += bytes.count
         let progress = advance(bytes, now: now)
-        if case .needsMore = progress, received > Self.maxReceived { return .refused }
-        return progress
+        guard case .needsMore = progress, received > Self.maxReceived else { return progress }
+        note(needsHandshake ? .tlsError : .notUpgrade, "the client sent too many bytes")
+        return .refused
     }
 
     private func advance(_ bytes: Bytes, now: Int64) -> Progress {
@@ -86,11 +86,21 @@ final class ConnectionSetup {
     }
 
     func timedOut() {
-        if case .proxyHeader = stage { listener.context.sayNoHeader(from: endpoints.peerHost) }
+        switch stage {
+        case .proxyHeader: listener.context.sayNoHeader(from: endpoints.peerHost)
+        case .handshake: note(speaksTLS == false ? .notTLS : .handshakeTimeout)
+        case .request: note(.notUpgrade, "the request timed out")
+        case .finished: break
+        }
     }
 
+    /// A peer that closes without sending anything, as a load balancer's check does, was not refused.
     func peerEnded() {
-        if case .handshake = stage { logHandshakeFailure(TLSError("the client closed the connection")) }
+        if case .handshake = stage, let speaksTLS { note(speaksTLS ? .handshakeAborted : .notTLS) }
+    }
+
+    private func note(_ cause: RefusalCause, _ detail: String? = nil) {
+        listener.context.noteRefusal(cause, from: endpoints.peerName, detail: detail)
     }
 
     /// The layers of the finished connection; nil for plain TCP.
@@ -122,7 +132,7 @@ final class ConnectionSetup {
         if let certificates = listener.certificates {
             let set = certificates.current
             do throws(TLSError) { stage = .handshake(try TLSSession(set.context), set) } catch {
-                logHandshakeFailure(error)
+                noteHandshakeFailure(error)
                 return .refused
             }
             deadline = now.advanced(byTimeout: certificates.handshakeTimeout)
@@ -155,7 +165,9 @@ final class ConnectionSetup {
 
     private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ set: CertificateSet, now: Int64) -> Progress
     {
-        do {
+        // The content type of a handshake record. [RFC 8446 §5.1]
+        if speaksTLS == nil { speaksTLS = bytes.first == 22 }
+        do throws(TLSError) {
             guard let rest = try session.handshake(bytes, wire: buffers.wire) else { return .needsMore }
             if let certificate = session.peerCertificate { try accept(certificate, set) }
             tls = session
@@ -163,12 +175,12 @@ final class ConnectionSetup {
             startProtocol(now: now)
             return advance(rest, now: now)
         } catch {
-            logHandshakeFailure(error)
+            noteHandshakeFailure(error)
             return .refused
         }
     }
 
-    private func accept(_ certificate: Certificate, _ set: CertificateSet) throws {
+    private func accept(_ certificate: Certificate, _ set: CertificateSet) throws(TLSError) {
         do {
             try set.checkClient(certificate)
             endpoints.certificate = try PeerCertificate(der: certificate.der())
@@ -179,15 +191,12 @@ final class ConnectionSetup {
         }
     }
 
-    private func logHandshakeFailure(_ error: any Error) {
-        if let error = error as? TLSError, case .certificateRefused(let subject) = error.kind {
-            return listener.context.logRefusedCertificate(subject, from: endpoints.peerName, reason: error.description)
-        }
-        lines.info(
-            "A TLS handshake failed.",
-            metadata: [
-                "listener.id": "\(listener.context.id)", "client.peer": "\(endpoints.peerName)", "error": "\(error)",
-            ])
+    private func noteHandshakeFailure(_ error: TLSError) {
+        guard speaksTLS != false else { return note(.notTLS) }
+        let cause = RefusalCause(handshakeError: error)
+        guard case .certificateRefused(let subject) = error.kind else { return note(cause, error.description) }
+        listener.context.noteRefusedCertificate(
+            cause, subject: subject, from: endpoints.peerName, reason: error.description)
     }
 
     private func decrypt(_ bytes: Bytes) -> Bytes {
@@ -202,14 +211,22 @@ final class ConnectionSetup {
     private func readRequest(_ bytes: Bytes, _ rules: WebSocketRules) -> Progress {
         switch requestReader.feed(bytes) {
         case .needsMore: return tls?.hasEnded == true ? .refused : .needsMore
-        case .tooLarge: return .refused
-        case .malformed: return refuse(with: WebSocketRules.badRequest)
+        case .tooLarge:
+            note(.notUpgrade, "the request is too large")
+            return .refused
+        case .malformed:
+            note(.notUpgrade, "the bytes are not an HTTP request")
+            return refuse(with: WebSocketRules.badRequest)
         case .request(let head, let rest):
-            guard let answer = rules.upgradeResponse(to: head) else { return refuse(with: rules.refusal(of: head)) }
-            guard send(answer) else { return .refused }
-            guard isTrustedHTTPProxy else { return .ready(rest) }
-            rules.applyForwardedAddress(of: head, to: &endpoints, isTrusted: { listener.context.trusts($0) })
-            return takePlace() ? .ready(rest) : .refused
+            let isForwarded = isTrustedHTTPProxy
+            if isForwarded {
+                rules.applyForwardedAddress(of: head, to: &endpoints, isTrusted: { listener.context.trusts($0) })
+            }
+            if let (cause, detail) = rules.objection(to: head) {
+                note(cause, detail)
+                return refuse(with: rules.refusal(of: head))
+            }
+            return send(rules.upgradeResponse(to: head)) && (!isForwarded || takePlace()) ? .ready(rest) : .refused
         }
     }
 

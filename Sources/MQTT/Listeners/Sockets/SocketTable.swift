@@ -163,7 +163,7 @@ package final class SocketTable {
             return transport.abort()
         }
         transport.start(
-            ConnectionSetup(accepted, requestTimeout: requestTimeout, buffers: buffers, lines: lines), now: now)
+            ConnectionSetup(accepted, requestTimeout: requestTimeout, buffers: buffers), now: now)
     }
 
     func schedule(_ deadline: Int64) { earliestDeadline = min(earliestDeadline, deadline) }

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import ConfigSchema
 import Cryptography
@@ -19,18 +20,30 @@ struct WebSocketRules: Sendable {
         maxFrameSize = min(max(maxPacketSize + 16, 1 << 20), options.maxFrameSize)
     }
 
-    /// - Returns: nil when the request is refused.
-    func upgradeResponse(to head: HTTPRequestHead) -> String? {
-        let keys = head.headers[canonicalForm: "Sec-WebSocket-Key"]
+    /// Why the request is refused, with the peer's text that is at fault; nil if it is upgraded.
+    func objection(to head: HTTPRequestHead) -> (cause: RefusalCause, detail: String)? {
+        // A query may hold a token.
+        let path = head.uri.prefix { $0 != "?" }
         guard head.headers[canonicalForm: "Upgrade"].contains(where: { $0.lowercased() == "websocket" }),
-            head.headers[canonicalForm: "Sec-WebSocket-Version"] == ["13"], keys.count == 1,
-            matchesPath(head), allowsOrigin(head), !Self.hasBody(head)
-        else { return nil }
-        let subprotocol = subprotocol(for: head)
-        guard subprotocol != nil || !options.failsWithoutSubprotocol else { return nil }
-        let protocolLine = subprotocol.map { "Sec-WebSocket-Protocol: \($0)\r\n" } ?? ""
+            head.headers[canonicalForm: "Sec-WebSocket-Version"] == ["13"],
+            head.headers[canonicalForm: "Sec-WebSocket-Key"].count == 1, !Self.hasBody(head)
+        else { return (.notUpgrade, "\(head.method.rawValue) \(path)") }
+        guard matchesPath(head) else { return (.wrongPath, "\(path) instead of \(options.webSocketPath)") }
+        guard allowsOrigin(head) else {
+            return (.wrongOrigin, head.headers.first(name: "Origin") ?? "no Origin header")
+        }
+        guard subprotocol(for: head) == nil, options.failsWithoutSubprotocol else { return nil }
+        // Only the first, because some clients pass a token as a further subprotocol.
+        let offered = head.headers[canonicalForm: "Sec-WebSocket-Protocol"].first.map(String.init)
+        return (.wrongSubprotocol, JSONWebToken.hidden(inName: offered) ?? "no Sec-WebSocket-Protocol header")
+    }
+
+    /// For a request without an ``objection(to:)``.
+    func upgradeResponse(to head: HTTPRequestHead) -> String {
+        let key = head.headers[canonicalForm: "Sec-WebSocket-Key"].first ?? ""
+        let protocolLine = subprotocol(for: head).map { "Sec-WebSocket-Protocol: \($0)\r\n" } ?? ""
         return "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: upgrade\r\n"
-            + "Sec-WebSocket-Accept: \(Self.acceptValue(for: keys[0]))\r\n\(protocolLine)\r\n"
+            + "Sec-WebSocket-Accept: \(Self.acceptValue(for: key))\r\n\(protocolLine)\r\n"
     }
 
     func refusal(of head: HTTPRequestHead) -> String {

@@ -51,6 +51,7 @@ package enum HealthReason: String, Sendable, CaseIterable {
     case stopped
 
     // Subscribers
+    case publishesDenied = "publishes_denied"
     case droppingMessages = "dropping_messages"
     case messagesDropped = "messages_dropped"
     case queueNearlyFull = "queue_nearly_full"
@@ -61,7 +62,7 @@ package enum HealthReason: String, Sendable, CaseIterable {
         switch self {
         case .cannotRun, .actionMissing, .stateUnavailable, .sourceDisconnected, .statementFailing, .conditionFailing,
             .republishFailing, .actionFailing, .cannotStart, .bufferFull, .deliveriesFailing, .cannotListen,
-            .noAuthenticator, .certificateInvalid, .connectionLimit, .droppingMessages:
+            .noAuthenticator, .certificateInvalid, .connectionLimit, .publishesDenied, .droppingMessages:
             .failing
         case .statementErrors, .conditionErrors, .republishErrors, .stateRejections, .ruleWarning, .actionDegraded,
             .rowsLost, .rowsBlocked, .repliesFailing, .rowsUnaffected, .retrying, .fallingBehind, .connectionsRefused,

@@ -1,3 +1,4 @@
+import Access
 package import Broker
 import Buffers
 
@@ -5,6 +6,11 @@ extension Health {
     /// A session is on one node, so that node's facts are all there are.
     package static func ofSubscriber(_ facts: SubscriberFacts) -> Health {
         let reason = Self.reason(ofSubscriber: facts)
+        if let denial = facts.denial {
+            return Health(
+                reason, "Its messages are all denied, the last to \(denial.topic ?? ""): \(denial.detail ?? "").",
+                next: "Correct the topic in the device, or add an access rule that allows it.")
+        }
         if let loss = facts.loss {
             let what = reason == .droppingMessages ? "It is dropping messages" : "It has recently dropped messages"
             return Health(reason, "\(what): \(loss.explanation).", next: loss.remedy.asSentence)
@@ -30,6 +36,7 @@ extension Health {
 
     /// The decision without its text, for counting many sessions.
     static func reason(ofSubscriber facts: SubscriberFacts) -> HealthReason {
+        if facts.denial != nil { return .publishesDenied }
         let limits = facts.limits
         let isNearlyFull =
             facts.queued > 0

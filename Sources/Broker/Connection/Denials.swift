@@ -1,0 +1,38 @@
+import Access
+import Buffers
+import Synchronization
+
+/// Counts denied messages, subscriptions and wills for their sessions and their listeners. Any shard.
+final class Denials: Sendable {
+    let publishers = DeniedPublishers()
+    /// By the listener's id.
+    private let tallies = Mutex<[String: RefusalTally]>([:])
+
+    func tally(ofListener id: String) -> RefusalTally { tallies.withLock { $0[id] } ?? RefusalTally() }
+
+    /// - Parameter session: nil if it has moved to another shard.
+    @discardableResult
+    func record(
+        _ cause: RefusalCause, topic: Bytes, _ decision: AccessDecision, by publisher: Publisher, in session: Session?,
+        at time: Int64
+    ) -> Refusal {
+        var refusal = Refusal(at: time, peer: publisher.peerName, detail: decision.denialReason)
+        refusal.clientid = JSONWebToken.hidden(inName: publisher.clientID)?.bounded
+        refusal.username = JSONWebToken.hidden(inName: publisher.username)?.bounded
+        // More bytes than the characters that are shown can have.
+        refusal.topic = String(decoding: topic.prefix(1024), as: UTF8.self).bounded
+        session?.statistics.denials.add(refusal, cause)
+        if let listener = publisher.access?.listenerID {
+            tallies.withLock { $0[listener, default: RefusalTally()].add(refusal, cause) }
+        }
+        return refusal
+    }
+}
+
+extension Session {
+    /// Identifies its client in ``DeniedPublishers``: by the client id, or by user and address if the broker has assigned it.
+    var publisherKey: UInt64 {
+        let isAssigned = (connection as? Connection)?.terms.hasAssignedClientID == true
+        return withBytes(isAssigned ? "\(username ?? "")\0\(publisher.peerHost)" : clientID) { topicHash($0) }
+    }
+}
