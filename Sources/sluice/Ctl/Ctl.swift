@@ -20,7 +20,7 @@ struct Ctl: ParsableCommand {
             ClientCommands.self, SubscriptionCommands.self, TopicCommands.self, PublishCommand.self,
             RetainerCommands.self,
             DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, ActionCommands.self, SinkCommands.self,
-            SourceCommands.self,
+            SourceCommands.self, SecretCommands.self,
             PayloadCommands.self, DeadLetterCommands.self,
             ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
             AccessCommands.self,

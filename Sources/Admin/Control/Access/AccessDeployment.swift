@@ -4,8 +4,8 @@ import Buffers
 package import Logging
 package import Membership
 
-/// Changes users, access rules, bans, API accounts and the API's chain entries, and applies the changes to sessions. A standalone node writes its
-/// files; a cluster member commits to the Raft log.
+/// Changes users, access rules, bans, API accounts, the API's chain entries and the rules' secrets, and applies the
+/// changes to sessions. A standalone node writes its files; a cluster member commits to the Raft log.
 ///
 /// Thread-safe. Changes block on files or on the cluster.
 package final class AccessDeployment: Sendable {
@@ -18,11 +18,13 @@ package final class AccessDeployment: Sendable {
     private let replica: AccessReplica
     private let identity: @Sendable () -> ClusterIdentity?
 
-    /// - Parameter store: nil for a standalone node, which also has no identity.
+    /// - Parameters:
+    ///   - store: nil for a standalone node, which also has no identity.
+    ///   - secretsChanged: called when the cluster has committed secrets. It must not block.
     package init(
         node: BrokerNode, access: AccessControl, store: MetaStore?,
         identity: @escaping @Sendable () -> ClusterIdentity?,
-        logger: Logger
+        secretsChanged: @escaping @Sendable () -> Void = {}, logger: Logger
     ) {
         self.node = node
         self.access = access
@@ -30,7 +32,8 @@ package final class AccessDeployment: Sendable {
         follower = StateFollower("access", store: store, nodeName: node.name, runtime: node.runtime) {
             identity()?.id ?? 0
         }
-        replica = AccessReplica(node: node, access: access, follower: follower, logger: logger)
+        replica = AccessReplica(
+            node: node, access: access, follower: follower, secretsChanged: secretsChanged, logger: logger)
     }
 
     /// Applies what the cluster has committed, and from here on whatever it commits. Call it before the listeners open.
@@ -85,6 +88,11 @@ package final class AccessDeployment: Sendable {
         try self.change(access.chainTable, .chains, [change])
         access.activateChains()
         node.accessChanged()
+    }
+
+    func change(secret: SecretTable.Change) throws {
+        try follower.requireFeatureLevel(MetaTableName.secrets.featureLevel)
+        try change(access.secretTable, .secrets, [secret])
     }
 
     func change(account: AccountTable.Change) throws {

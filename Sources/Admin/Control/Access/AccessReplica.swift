@@ -15,6 +15,7 @@ final class AccessReplica: @unchecked Sendable {
     private let node: BrokerNode
     private let access: AccessControl
     private let follower: StateFollower
+    private let secretsChanged: @Sendable () -> Void
     private let logger: Logger
 
     private var clusterID: UInt64 = 0
@@ -28,10 +29,14 @@ final class AccessReplica: @unchecked Sendable {
     /// The tables to which this node has added the entries of its configuration, or is adding them.
     private var completed: Set<MetaTableName> = []
 
-    init(node: BrokerNode, access: AccessControl, follower: StateFollower, logger: Logger) {
+    init(
+        node: BrokerNode, access: AccessControl, follower: StateFollower,
+        secretsChanged: @escaping @Sendable () -> Void, logger: Logger
+    ) {
         self.node = node
         self.access = access
         self.follower = follower
+        self.secretsChanged = secretsChanged
         self.logger = logger
     }
 
@@ -144,8 +149,10 @@ final class AccessReplica: @unchecked Sendable {
         case .accessRules, .bans: node.accessChanged()
         case .users: if !removed.isEmpty { node.expel(users: Set(removed)) }
         case .accounts: break
-        // At once, so that the file keeps no replaced value.
-        case .secrets: save()
+        case .secrets:
+            secretsChanged()
+            // At once, so that the file keeps no replaced value.
+            save()
         case .chains:
             access.activateChains()
             node.accessChanged()

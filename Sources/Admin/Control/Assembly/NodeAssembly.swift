@@ -34,10 +34,13 @@ package struct NodeAssembly: Sendable {
         history: any HistoryService.Type, terminate: @escaping @Sendable () -> Void, logger: Logger
     ) throws(ControlError) {
         let member = cluster?.node
+        var ruleOptions = ruleOptions
+        ruleOptions.secrets = control.secretTable
         let rules = try RuleDeployment(
             node: node, options: ruleOptions, environment: environment, store: member?.store, logger: logger)
         let access = AccessDeployment(
-            node: node, access: control, store: member?.store, identity: { member?.identity }, logger: logger)
+            node: node, access: control, store: member?.store, identity: { member?.identity },
+            secretsChanged: { rules.secretsChanged() }, logger: logger)
         member?.guardData { access.holdings(joining: $0) }
         let settings = SettingsDeployment(
             configuration, node: node, store: member?.store, memberID: { member?.identity.id ?? 0 },

@@ -88,7 +88,9 @@ struct RuleApplication {
             problems[index].hint = hint + "--prune removes previously applied objects that are not in these files"
         }
         // An earlier file that needs a variable or file which this node lacks does not block other files. A duplicate name does.
-        let unreadable = Set(problems.filter { [.notSet, .unreadableFile].contains($0.code) }.map(\.file)).subtracting(
+        let unreadable = Set(
+            problems.filter { [.notSet, .secretNotSet, .unreadableFile].contains($0.code) }.map(\.file)
+        ).subtracting(
             given)
         let hasErrors = problems.filter {
             $0.code == .conflict || options.isRestricted || !unreadable.contains($0.file)

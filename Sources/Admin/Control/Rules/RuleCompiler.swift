@@ -4,7 +4,7 @@ import RuleFiles
 import RuleTools
 import Synchronization
 
-/// Turns rule files into definitions, with this node's environment.
+/// Turns rule files into definitions, with this node's environment and the stored secrets.
 final class RuleCompiler: Sendable {
     let options: RuleDeployment.Options
     private let environment: Environment
@@ -16,6 +16,8 @@ final class RuleCompiler: Sendable {
         self.environment = environment
     }
 
+    func secrets(in state: MetaState) -> SecretSource { SecretResolver(local: options.secrets).source(in: state) }
+
     func remember(referencedFiles files: [String: [UInt8]]) { referencedFiles.withLock { $0 = files } }
 
     /// A referenced file that has been deleted does not invalidate rules while the active ones still have its content.
@@ -25,6 +27,7 @@ final class RuleCompiler: Sendable {
         environment.readFile = { [readFile = environment.readFile] in readFile($0) ?? remembered[$0] }
         var load = RuleFileLoader.LoadOptions(
             environment: environment, nodeName: options.nodeName, dataDirectory: options.sinks.dataDirectory)
+        load.secrets = secrets(in: state)
         for (id, action) in state.rules.objects where id.hasPrefix("action:") && action.owner != options.nodeName {
             load.actionsElsewhere[String(id.dropFirst(7))] =
                 action.owner == RuleOwner.api
@@ -65,8 +68,10 @@ final class RuleCompiler: Sendable {
     }
 
     /// An object that has been running keeps its secrets if their files are gone or have become invalid.
-    /// - Parameter known: the objects that could not run before.
-    func compileCommitted(_ state: MetaState, known: [String: String]) -> CommittedRules {
+    /// - Parameters:
+    ///   - known: the objects that could not run before.
+    ///   - secrets: in place of the stored ones.
+    func compileCommitted(_ state: MetaState, known: [String: String], secrets: SecretSource? = nil) -> CommittedRules {
         // The API's objects come last, because they may use the actions of the others.
         let bundles = state.rules.bundles.sorted {
             ($0.key == RuleOwner.api ? 1 : 0, $0.key) < ($1.key == RuleOwner.api ? 1 : 0, $1.key)
@@ -77,12 +82,12 @@ final class RuleCompiler: Sendable {
                 isFromAPI: owner == RuleOwner.api)
         }
         let (old, readFile) = (referencedFiles.withLock { $0 }, environment.readFile)
-        let current = compile(sets, in: state, readFile)
+        let current = compile(sets, in: state, secrets, readFile)
         var best = current
         let fallbacks: [@Sendable (String) -> [UInt8]?] = [{ readFile($0) ?? old[$0] }, { old[$0] ?? readFile($0) }]
         for readFile in fallbacks where !old.isEmpty {
             guard best.incomplete.failures.keys.contains(where: { known[$0] == nil }) else { break }
-            let rules = compile(sets, in: state, readFile)
+            let rules = compile(sets, in: state, secrets, readFile)
             if rules.incomplete.failures.count < best.incomplete.failures.count { best = rules }
         }
         best.incomplete.outdated = current.incomplete.failures.filter { best.incomplete.failures[$0.key] == nil }
@@ -90,10 +95,12 @@ final class RuleCompiler: Sendable {
     }
 
     private func compile(
-        _ sets: [RuleFileSet], in state: MetaState, _ readFile: @escaping @Sendable (String) -> [UInt8]?
+        _ sets: [RuleFileSet], in state: MetaState, _ secrets: SecretSource?,
+        _ readFile: @escaping @Sendable (String) -> [UInt8]?
     ) -> CommittedRules {
         let read = ReadFiles()
         var options = loadOptions(in: state)
+        if let secrets { options.secrets = secrets }
         // The node that committed them has checked this.
         options.acceptsLiteralSecrets = true
         options.environment.readFile = { path in

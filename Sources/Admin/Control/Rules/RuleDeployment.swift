@@ -1,3 +1,4 @@
+import Access
 package import Broker
 package import ConfigSchema
 import FoundationEssentials
@@ -6,6 +7,7 @@ package import Membership
 package import NodeConfig
 package import RuleFiles
 package import RuleSets
+import Synchronization
 
 /// Decides which rules a node runs: those in its files, and those that were applied or made through the API.
 /// A rule set is checked, tested and activated as a whole or not at all.
@@ -22,6 +24,8 @@ package final class RuleDeployment: Sendable {
         /// Whether a node that starts with invalid files is not ready until they are fixed.
         package var requiresValid = false
         package var directoryAge = DataDirectoryAge()
+        /// Without it, `${secret:…}` is a placeholder.
+        var secrets: SecretTable?
 
         package init(
             paths: [String], requiresPaths: Bool, testsOnLoad: RuleFileSettings.TestsOnLoad, nodeName: String,
@@ -52,6 +56,15 @@ package final class RuleDeployment: Sendable {
     private let source: any RuleSource
     private let follower: StateFollower
     private let options: Options
+    private let logger: Logger
+    /// The secrets as of the last load; nil before the first.
+    private let loadedSecrets = Mutex<LoadedSecrets?>(nil)
+
+    private struct LoadedSecrets: Equatable {
+        let source: SecretSource
+        /// Of the cluster's table. It tells that a value was replaced and restored, and may have been compiled in between.
+        let version: UInt64?
+    }
 
     /// - Parameter store: nil for a standalone node.
     /// - Throws: if the file of applied rules cannot be read.
@@ -59,6 +72,7 @@ package final class RuleDeployment: Sendable {
         node: BrokerNode, options: Options, environment: Environment, store: MetaStore? = nil, logger: Logger
     ) throws(ControlError) {
         self.options = options
+        self.logger = logger
         let local = try LocalRuleStore.open(in: options.sinks.dataDirectory, files: node.files)
         follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName, runtime: node.runtime) { 0 }
         installer = RuleInstaller(node: node, options: options, environment: environment, logger: logger)
@@ -92,7 +106,42 @@ package final class RuleDeployment: Sendable {
 
     /// Reads the rule files and activates them if they are valid. Blocks on files, tests, sinks and other nodes.
     /// - Parameter again: whether to submit files that the cluster has seen already.
-    package func load(again: Bool = false) -> RuleLoadReport { follower.sync { source.load(again: again) } }
+    package func load(again: Bool = false) -> RuleLoadReport { follower.sync { loadNow(again: again) } }
+
+    private func loadNow(again: Bool) -> RuleLoadReport {
+        let secrets = currentSecrets
+        loadedSecrets.withLock { $0 = secrets }
+        return source.load(again: again)
+    }
+
+    private var currentSecrets: LoadedSecrets {
+        let state = source.store.state
+        // A new table has only its marker, and changes nothing.
+        let table = state.tables[.secrets].flatMap { $0.entries.count > 1 ? $0 : nil }
+        return LoadedSecrets(source: installer.compiler.secrets(in: state), version: table?.version)
+    }
+
+    /// Compiles the rules again if a secret has changed, and loads the files that were refused without it. Blocks.
+    /// - Returns: why the rule files are refused, if they are.
+    @discardableResult
+    func applySecrets() -> String? {
+        follower.sync { reloadForSecrets() }
+        return status.hasFailed ? summary.lastFailure : nil
+    }
+
+    /// The same, without waiting.
+    func secretsChanged() { follower.schedule { [weak self] in self?.reloadForSecrets() } }
+
+    private func reloadForSecrets() {
+        guard let loaded = loadedSecrets.withLock({ $0 }), loaded != currentSecrets else { return }
+        let installs = active.installCount
+        let report = loadNow(again: false)
+        // The running rules get the new values even if the files are refused.
+        if active.installCount == installs, installs > 0 { source.installCommitted() }
+        logger.notice(
+            "The secrets have changed, and the rules were compiled again.",
+            metadata: ["rules.generation": "\(installer.generation)", "rules.errors": "\(report.errors.count)"])
+    }
 
     /// Stops reporting, on all nodes, the objects that this node has removed and other nodes still have. Blocks.
     package func acceptRemovals() throws(MetaFailure) {
@@ -102,7 +151,7 @@ package final class RuleDeployment: Sendable {
     package var summary: RuleLoadSummary { status.summary(generation: installer.generation) }
 
     /// Whether the node needs valid files to be ready, and has had none since it started. [ADR-0036]
-    var awaitsValidFiles: Bool { options.requiresValid && follower.store != nil && status.hasOnlyFailed }
+    var awaitsValidFiles: Bool { options.requiresValid && status.hasOnlyFailed }
 
     /// The active rules, with counters that include every message acknowledged before the call.
     package var ruleStatuses: [RuleStatus] {

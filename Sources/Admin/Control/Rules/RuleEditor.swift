@@ -140,12 +140,30 @@ package final class RuleEditor: Sendable {
         try APIRuleSet.compile(drafts, apiOptions(in: source.state))
     }
 
-    /// The same, with its problems.
+    /// The same, with its problems, and with placeholders for secrets, since a preview shows what it renders.
     /// - Parameter actions: the ids of the existing actions that it may name.
     func load(draft: RuleObjectDocument, actions: Set<String>) -> LoadedRules {
         var options = apiOptions(in: source.state)
+        options.secrets = .placeholders(except: [:])
         options.externalActions = actions.union(installer.definitions.sources.map { "source:\($0.id)" })
         return APIRuleSet.load([draft], options)
+    }
+
+    /// By secret, what refers to it.
+    var secretUsers: [String: [String]] { SecretResolver.users(in: source.state) }
+
+    /// - Throws: if the cluster cannot store secrets, or if the value would stop an object that runs on this node.
+    func checkSecret(_ name: String, value: String) throws(ControlError) {
+        try follower.requireFeatureLevel(ClusterFeatures.secrets)
+        let state = source.state
+        guard case .stored(var values) = compiler.secrets(in: state), secretUsers[name] != nil else { return }
+        values[name] = value
+        let before = installer.compile(state).loaded.broken
+        let after = compiler.compileCommitted(state, known: [:], secrets: .stored(values)).loaded.broken
+        let errors = after.filter { before[$0.key] == nil }.sorted { $0.key < $1.key }.flatMap(\.value)
+        guard let error = errors.first else { return }
+        throw ControlError(
+            .rejected, "nothing was changed, the value is invalid where it is used: \(APIRuleSet.line(error))")
     }
 
     /// The active rule files; the API's objects are one file, without secrets. Files without `version: 1` come first,

@@ -1,5 +1,5 @@
 /// Where `${secret:NAME}` gets its value. [ADR-0064]
-package enum SecretSource: Sendable {
+package enum SecretSource: Sendable, Equatable {
     /// A node's stored values. Any other name is an error.
     case stored([String: String])
     /// For checks, tests and previews: the given values, and a placeholder for any other name.

@@ -129,7 +129,8 @@ package final class SecretTable: AccessTable {
         return secrets
     }
 
-    private static func check(_ name: String, _ value: String) throws(AccessFailure) {
+    /// - Throws: if the name or the value is invalid. The error repeats neither.
+    package static func check(_ name: String, _ value: String) throws(AccessFailure) {
         guard SecretSource.isValid(name: name) else { throw AccessFailure(SecretSource.nameRule) }
         guard !value.isEmpty else { throw AccessFailure("the value is empty") }
         guard value.utf8.count <= maxValueBytes else {
