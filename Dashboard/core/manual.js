@@ -33,6 +33,7 @@ const PAGES = new Map([
   ["system", "guide/listeners"],
   ["system?nodes", "reference/config"],
   ["system?alarms", "guide/alarms"],
+  ["system?secrets", "guide/security#secrets"],
   ["system?audit", "guide/security#audit-log"],
   ["system?keys", "guide/api"],
   ["system?users", "guide/dashboard"],

@@ -1,4 +1,4 @@
-// The nodes and their listeners, alarms, the audit log, and who may use the API.
+// The nodes and their listeners, alarms, secrets, the audit log, and who may use the API.
 
 import { session } from "../core/api.js";
 import { t } from "../core/i18n.js";
@@ -7,6 +7,7 @@ import { keyList } from "./system/api-keys.js";
 import { alarmLists, auditLog } from "./system/history.js";
 import { listenerList } from "./system/listeners.js";
 import { nodeDetails } from "./system/nodes.js";
+import { secretList } from "./system/secrets.js";
 import { accountList } from "./system/users.js";
 
 /** @param {Page} page */
@@ -16,6 +17,7 @@ export function render(page) {
     listeners: [t("Listeners"), listenerList],
     nodes: [t("Nodes"), nodeDetails],
     alarms: [t("Alarms"), alarmLists],
+    secrets: [t("Secrets"), secretList],
     audit: isAdministrator && [t("Audit log"), auditLog],
     keys: isAdministrator && [t("API keys"), keyList],
     users: isAdministrator && [t("Dashboard users"), accountList],

@@ -76,6 +76,7 @@ def tour(tab, message_id):
         *((("access",), {"tab": name}, []) for name in ("check", "bans")),
         *((("system",), {"tab": name}, []) for name in ("listeners", "nodes", "alarms", "audit", "users")),
         (("system",), {"tab": "keys"}, ["New API key"]),
+        (("system",), {"tab": "secrets"}, ["New secret"]),
     ]
     for route, query, buttons in stops:
         tab.go(*route, **query)

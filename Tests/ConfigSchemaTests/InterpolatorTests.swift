@@ -24,7 +24,7 @@ struct InterpolatorTests {
         ("${env:TRICK}", "${env:HOST}"),
         // For run time.
         ("${topic}", "${topic}"), ("${payload.temp}", "${payload.temp}"), ("${.}", "${.}"),
-        ("${$}{env:HOST}", "${$}{env:HOST}"),
+        ("${$}{env:HOST}", "${$}{env:HOST}"), ("${secret:-none}", "${secret:-none}"),
         ("${json:x} ${date:%Y} ${x:-d}", "${json:x} ${date:%Y} ${x:-d}"), ("a ${ b", "a ${ b"), ("${", "${"),
         ("$", "$"), ("${env:HOST", "${env:HOST"),
     ])
@@ -40,6 +40,13 @@ struct InterpolatorTests {
                 "2:9+11 ENV001 the environment variable HOTS is not set",
                 "2:21+11 ENV002 the file /no cannot be read",
                 "5:6+10 ENV001 var:sit is not defined",
+            ])
+    }
+
+    @Test func `a secret is refused outside rule files, also with a fallback`() {
+        #expect(
+            resolve("a: \"${secret:A:-f}\"").problems == [
+                "1:5+14 KEY003 ${secret:…} works only in rules, actions, connectors and sources"
             ])
     }
 

@@ -5,6 +5,7 @@ import gzip
 import hmac
 import json
 import re
+import subprocess
 
 from support.broker import ROOT
 from support.http_receiver import FlaskReceiver
@@ -28,10 +29,9 @@ def test_the_receiver_verifies_rows_that_waited_for_it(sluice, client, flask_rec
     monkeypatch.setenv("WEBHOOK_SECRET", SECRET)
     module = {"__name__": "receiver"}
     exec(block("Receive, verify and deduplicate", "python"), module)
-    broker = sluice(
-        rules={"orders.yaml": block("Send signed rows", "yaml")},
-        env={"WEBHOOK_SECRET": SECRET, "SHOP_URL": flask_receiver.url},
-    )
+    broker = sluice(rules={"orders.yaml": block("Send signed rows", "yaml")}, env={"SHOP_URL": flask_receiver.url})
+    command = [broker.program, "ctl", "--config", str(broker.config), "secrets", "set", "WEBHOOK_SECRET"]
+    subprocess.run(command, input=SECRET + "\n", text=True, env=broker.environment, timeout=60, check=True)
     client(broker, "c1").publish_all(
         "shop/orders", [json.dumps({"item": item}).encode() for item in ("茶", "", "rice")], 1
     )

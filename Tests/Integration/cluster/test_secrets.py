@@ -1,0 +1,169 @@
+"""${secret:NAME}: every node gets the value, it can be replaced under a backlog, and nothing shows it."""
+
+import json
+import subprocess
+import tarfile
+
+from support.api import serve
+from support.broker import run_sluice
+from support.cluster import KEEPING, alarms, join, rule_ids, status, wait_for_nodes
+from support.waiting import wait_for
+
+OLD, NEW = "MARKERold0123456789", "MARKERnew0123456789"
+RULES = """
+version: 1
+rules:
+  crm:
+    sql: SELECT payload FROM "t"
+    actions:
+      - webhook:
+          url: "${secret:URL}"
+          headers: {x-tenant: "${secret:TOKEN}"}
+          auth: {bearer: "${secret:TOKEN}"}
+          retry: {initial: 50ms, max: 200ms}
+          circuit_breaker: {open_for: 200ms}
+    tests:
+      - input: {topic: t, payload: x}
+        secrets: {URL: "http://127.0.0.1:1/given"}
+        expect: {requests: [{url: "http://127.0.0.1:1/given"}]}
+      - input: {topic: t, payload: x}
+        expect: {matched: true}
+"""
+
+
+def set_secret(node, name, value, *more, code=0):
+    command = [node.program, "ctl", "--config", str(node.config), "secrets", "set", name, *more]
+    result = subprocess.run(command, input=value, text=True, capture_output=True, env=node.environment, timeout=60)
+    assert result.returncode == code, result.stdout + result.stderr
+    assert "MARKER" not in result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+def delivered(receiver):
+    return {(request.json["payload"], request.headers["Authorization"]) for request in receiver.accepted}
+
+
+def everything_shown(node):
+    """All that an administrator can read of the rules, their actions and their failures."""
+    commands = ["secrets list", "rules list", "rules show crm", "rules history", "actions list", "actions show crm",
+                "actions requests crm", "actions test crm", "dead-letters list", "alarms list", "audit", "status"]
+    results = [node.ctl(*command.split(), "--json", check=False) for command in commands]
+    assert [result.args for result in results if result.returncode == 2] == []
+    texts = [result.stdout + result.stderr for result in results]
+    texts += [json.dumps(node.api.get(path)) for path in ("secrets", "rules", "actions", "webhooks", "overview")]
+    bundle = node.folder / "bundle.tar.gz"
+    run_sluice("doctor", "--config", str(node.config), "--bundle", str(bundle), check=False, env=node.environment)
+    with tarfile.open(bundle) as archive:
+        texts += [archive.extractfile(file).read().decode() for file in archive if file.isfile()]
+    return [*texts, node.output]
+
+
+def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_receiver):
+    def answer(request, _):
+        echo = f"{request.path} {request.headers}".encode()
+        if request.json.get("payload") == "bad":
+            return 422, {}, echo
+        return None if request.headers["Authorization"] == f"Bearer {NEW}" else (401, {}, echo)
+
+    receiver = faulty_receiver(answer)
+    node = serve(sluice, rules={"crm.yaml": RULES})
+    assert "1 rule" in run_sluice("rules", "check", "--strict", str(node.rules_folder)).stdout
+    run_sluice("rules", "test", str(node.rules_folder))
+    assert "sluice ctl secrets set URL" in node.output and "rules_not_loaded" in alarms(node)
+
+    assert "standard input" in set_secret(node, "TOKEN", "", OLD, code=2)
+    assert "no value" in set_secret(node, "TOKEN", "\n", code=2)
+    assert "longer than" in set_secret(node, "TOKEN", "密" * 9000, code=1)
+    assert "secrets set URL" in set_secret(node, "TOKEN", OLD + "\n")
+    assert "refused" in set_secret(node, "URL", f"no URL {OLD}")
+    assert set_secret(node, "URL", f"{receiver.url}/{OLD}?k={OLD}") == "ok\n"
+    assert rule_ids(node) == ["crm"] and "rules_not_loaded" not in alarms(node)
+    assert "nothing was changed" in set_secret(node, "URL", f"no URL {OLD}", code=1)
+
+    node.api.publish("t", "bad", qos=1)
+    wait_for(lambda: node.ctl_json("dead-letters", "list"))
+    for payload in "123":
+        node.api.publish("t", payload, qos=1)
+    wait_for(lambda: len(receiver.seen) > 1)
+    shown = everything_shown(node)
+    set_secret(node, "URL", f"{receiver.url}/{NEW}")
+    set_secret(node, "TOKEN", NEW)
+    wait_for(lambda: delivered(receiver) == {(payload, f"Bearer {NEW}") for payload in "123"})
+    assert {request.path for request in receiver.accepted} == {f"/{NEW}"}
+
+    pem = "-----BEGIN 密钥-----\nMARKER\n-----END-----\n"
+    node.api.put("secrets/PEM", {"value": pem})
+    hook = {"url": receiver.url, "topics": ["u"], "auth": {"bearer": "${secret:TOKEN}"}, "body": {"k": "${secret:PEM}"}}
+    assert node.api.post("webhooks", {"name": "api", **hook}, 201)["auth"] == hook["auth"]
+    node.api.publish("u", "x", qos=1)
+    wait_for(lambda: receiver.accepted[-1].json == {"k": pem})
+    rule = {"sql": "SELECT upper('${secret:TOKEN}') AS token FROM \"t\"", "actions": [{"webhook": "${secret:URL}"}]}
+    for kind, definition in [("rule", rule), ("webhook", hook)]:
+        preview = node.api.post("operations/rules.preview", {"kind": kind, "name": "draft", "definition": definition})
+        assert preview["problems"] == []
+        shown.append(json.dumps(preview))
+    assert [text for text in shown + everything_shown(node) if "MARKER" in text] == []
+
+    viewer = node.api.role("viewer")
+    assert {secret["name"]: secret["used_by"] for secret in viewer.get("secrets")} == {
+        "PEM": ["webhook:api"],
+        "TOKEN": ["rule:crm", "webhook:api"],
+        "URL": ["rule:crm"],
+    }
+    assert viewer.error("PUT", "secrets/URL", {"value": "x"})[0] == viewer.error("DELETE", "secrets/URL")[0] == 403
+    refused = node.ctl("secrets", "delete", "TOKEN", check=False)
+    assert refused.returncode == 5 and "rule:crm, webhook:api" in refused.stderr
+    node.api.delete("webhooks/api")
+    node.ctl("secrets", "delete", "PEM")
+    assert node.api.error("DELETE", "secrets/PEM") == (404, "NOT_FOUND")
+    assert node.api.error("POST", "webhooks", {"name": "api", **hook})[0] == 400
+
+    node.kill()
+    node.start()
+    node.api.publish("t", "4", qos=1)
+    wait_for(lambda: receiver.accepted[-1].json == {"payload": "4"})
+    assert (node.data / "secrets.json").stat().st_mode & 0o077 == 0
+
+
+def test_secrets_belong_to_the_cluster(cluster, faulty_receiver):
+    wanted = [OLD]
+    receiver = faulty_receiver(lambda request, _: None if request.headers["X-Tenant"] == wanted[0] else 503)
+    first = serve(cluster, "n1", config=KEEPING, rules={"crm.yaml": RULES})
+    set_secret(first, "URL", receiver.url)
+    set_secret(first, "TOKEN", OLD)
+    second = serve(cluster, "n2", config=KEEPING)
+    set_secret(second, "OWN", "lost by a join")
+    assert "secrets" in second.ctl("cluster", "join", first.mesh, check=False).stderr
+    join(second, first, "--discard")
+    replicant = serve(cluster, "r3", role="replicant", config=KEEPING)
+    join(replicant, first)
+    nodes = [first, second, replicant]
+    wait_for_nodes(nodes, 2)
+
+    def publish_on_all(stage):
+        for number, node in enumerate(nodes):
+            node.api.publish("t", f"{stage}{number}", qos=1)
+
+    publish_on_all("a")
+    wait_for(lambda: len(delivered(receiver)) == 3)
+    wanted[0] = NEW
+    publish_on_all("b")
+    wait_for(lambda: len(receiver.seen) > len(receiver.accepted))
+    set_secret(replicant, "TOKEN", NEW)
+    wait_for(lambda: {(f"b{number}", f"Bearer {NEW}") for number in range(3)} <= delivered(receiver))
+    assert [secret["name"] for secret in second.api.get("secrets")] == ["TOKEN", "URL"]
+
+    second.ask("cluster leave", timeout=60)
+    wait_for(lambda: len(status(second)["nodes"]) == 1)
+    second.terminate()
+    second.start()
+    second.api.publish("t", "alone", qos=1)
+    wait_for(lambda: ("alone", f"Bearer {NEW}") in delivered(receiver))
+    assert [node for node in nodes if "MARKER" in node.output] == []
+
+
+def test_a_cluster_below_level_9_takes_neither_secrets_nor_their_references(cluster):
+    node = serve(cluster, "n1", config={"cluster": {"feature_level": 8}})
+    assert "Next: upgrade all nodes" in set_secret(node, "TOKEN", OLD, code=5)
+    reply = node.api.request("POST", "webhooks", {"name": "a", "topics": ["t"], "url": "${secret:URL:-http://127.0.0.1:1}"})
+    assert reply.status == 400 and "feature level 9" in reply.value["message"]
