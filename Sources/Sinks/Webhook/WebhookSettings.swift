@@ -126,7 +126,7 @@ package struct WebhookSettings: Sendable {
 
     /// The values that must not be shown, in the forms in which a receiver may echo them.
     var secrets: [String] {
-        var secrets = interpolatedSecrets?.longValues ?? []
+        var secrets = interpolatedSecrets?.maskedValues ?? []
         // A URL is taken apart, and its origin is normalised.
         secrets += secrets.compactMap { $0.wholeMatch(of: #/\w+://[^/?]*[/?](.{8,})/#).map { String($0.1) } }
         // A service may quote the token alone.

@@ -164,7 +164,10 @@ package struct Interpolator: Sendable {
             }
             output.bytes += value.utf8
             switch reference.kind {
-            case "env", "file", "secret": output.isSecret = true
+            case "env", "file": output.isSecret = true
+            case "secret":
+                output.isSecret = true
+                secrets?.add(stored: value)
             case "var" where secretVariables.contains(reference.name): output.isSecret = true
             default: break
             }

@@ -4,6 +4,8 @@ import Synchronization
 package final class SecretValues: Sendable {
     private struct Values {
         var long: Set<String> = []
+        /// Of `${secret:…}`, whatever their length.
+        var stored: Set<String> = []
         /// `long` with the longest first; nil until it is needed.
         var sorted: [String]?
         var short: [SourceLine: Set<String>] = [:]
@@ -42,8 +44,10 @@ package final class SecretValues: Sendable {
         }
     }
 
-    /// The values that are too long to be ordinary words.
-    package var longValues: [String] { values.withLock { Array($0.long) } }
+    func add(stored value: String) { values.withLock { _ = $0.stored.insert(value) } }
+
+    /// The values to hide in requests and responses: stored secrets, and others that are too long to be ordinary words.
+    package var maskedValues: [String] { values.withLock { Array($0.long.union($0.stored)) } }
 
     /// Whether it only says that a secret's placeholder is not what the key takes, such as a number.
     package func isAboutPlaceholder(_ problem: ConfigProblem) -> Bool {
