@@ -528,7 +528,24 @@ interface Trace {
   missing_nodes: string[];
 }
 
+interface Refusal {
+  at: number;
+  peer: string;
+  clientid?: string;
+  username?: string;
+  topic?: string;
+  detail?: string;
+}
+interface RefusalRecord {
+  cause: string;
+  message: string;
+  count: number;
+  latest: Refusal[];
+}
 interface MQTTClient {
+  /** Absent on a node that does not count them, and so is the next. */
+  refusals?: RefusalRecord[];
+  "recv_msg.denied"?: number;
   clientid: string;
   health: Health;
   username: string | null;
@@ -623,6 +640,7 @@ interface Listener {
   bind: string;
   status: ListenerStatus;
   login: { state: NodeLogin["state"] | "unknown"; unknown_nodes: string[] };
+  refusals: { causes: RefusalRecord[]; unknown_nodes: string[] };
   node_status: NodeListener[];
 }
 interface AuditEntry {

@@ -129,11 +129,34 @@ const HEALTH_REASONS = {
   health_near_connection_limit: "连接数已达上限的 90%。请调高 max_connections，或添加节点。",
   health_certificate_expiring: "证书将在两周内到期。请续期。",
   health_stopped: "监听器已被停止，或其节点暂不接受客户端。",
+  health_publishes_denied: "它的消息全部被拒绝。请更正设备使用的主题，或添加允许该主题的访问规则。",
   health_dropping_messages: "队列已满，正在丢弃消息。请让客户端更快地接收，或调大队列。",
   health_messages_dropped: "最近丢弃过消息。",
   health_queue_nearly_full: "队列已达上限的 80%。请让客户端更快地接收，或调大队列。",
   health_inflight_full: "飞行窗口已满，后续消息在等待确认。请让客户端更快地确认，或调大窗口。",
   health_offline: "客户端已离线。",
+};
+
+const REFUSALS = {
+  refusal_publish_denied: "消息被拒绝。",
+  refusal_subscription_denied: "订阅被拒绝。",
+  refusal_will_denied: "遗嘱消息被拒绝。",
+  refusal_server_certificate_rejected: "客户端不信任监听器的证书。请检查它的 CA 文件、所用的主机名和时钟。",
+  refusal_client_certificate_missing: "监听器要求客户端证书，但客户端没有提供。",
+  refusal_client_certificate_refused: "客户端证书被拒绝。",
+  refusal_not_tls: "此端口要求 TLS，但客户端没有使用。",
+  refusal_tls_version: "客户端与监听器没有共同的 TLS 版本或加密套件。",
+  refusal_handshake_timeout: "客户端没有按时完成握手。",
+  refusal_handshake_aborted: "客户端在握手期间关闭了连接，可能是不信任监听器的证书。",
+  refusal_tls_error: "客户端的 TLS 报文无效，或报告了错误。",
+  refusal_wrong_path: "客户端请求的路径不是 websocket.mqtt_path。",
+  refusal_wrong_subprotocol: "客户端没有提供受支持的 WebSocket 子协议，如 mqtt。",
+  refusal_wrong_origin: "客户端的 Origin 不在 websocket.check_origins 中。",
+  refusal_not_upgrade: "客户端没有发送有效的 WebSocket 升级请求。",
+  refusal_proxy_header_missing: "连接没有以 PROXY 头开始。",
+  refusal_proxy_header_malformed: "PROXY 头格式错误。",
+  refusal_proxy_header_unexpected: "连接以 PROXY 头开始，但 proxy_protocol 未启用。",
+  refusal_proxy_untrusted: "对端不在 proxy_trusted_addresses 中。",
 };
 
 /** A type without a title here keeps the node's. */
@@ -153,4 +176,4 @@ const ACTION_TYPES = {
   type_archive_summary: "保存记录，以供搜索和重放。",
 };
 
-export default { ...ALARMS, ...DIAGNOSTICS, ...RULE_ERRORS, ...HEALTH_REASONS, ...ACTION_TYPES };
+export default { ...ALARMS, ...DIAGNOSTICS, ...RULE_ERRORS, ...HEALTH_REASONS, ...REFUSALS, ...ACTION_TYPES };

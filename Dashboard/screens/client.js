@@ -11,6 +11,7 @@ import { button } from "../components/form.js";
 import { healthBadge, healthNotice } from "../components/health.js";
 import { card, figure, padded, pageHeader, properties } from "../components/layout.js";
 import { topicLink } from "../components/links.js";
+import { refusalList } from "../components/refusals.js";
 import { badge, liveRegion, missingNodes } from "../components/states.js";
 import { table } from "../components/table.js";
 import { clientTimeline } from "./client/timeline.js";
@@ -41,6 +42,7 @@ function counters(client) {
     "div",
     { class: "figures" },
     figure(t("Published"), number(client.recv_msg), { note: bytes(client.recv_oct) }),
+    figure(t("Denied"), number(client["recv_msg.denied"])),
     figure(t("Delivered"), number(client.send_msg), { note: bytes(client.send_oct) }),
     figure(t("In flight"), number(client.inflight_cnt)),
     figure(t("Queue"), number(client.mqueue_len)),
@@ -57,6 +59,7 @@ function counters(client) {
 function details(client, subscriptions) {
   const more = client.subscriptions_cnt - subscriptions.length;
   return [
+    client.refusals?.length ? card(t("Latest refusals"), null, padded(refusalList(client.refusals))) : null,
     card(
       t("Session"),
       null,

@@ -88,4 +88,14 @@ export default {
     "{nodes} 未响应，此后可能允许被此授权器拒绝的请求。",
   "{nodes} may then accept every client without a login: no answer, or an older version.":
     "{nodes} 此后可能接受任何客户端而无需登录：节点未响应，或版本较旧。",
+  "Allowed requests": "已允许的请求",
+  "Denied requests": "已拒绝的请求",
+  "Denied because no rule matched": "因无规则匹配而拒绝",
+  "Latest refusals": "最近的拒绝",
+  "Refusals of {listener}": "{listener} 的拒绝记录",
+  "The refusals of {nodes} are unknown.": "{nodes} 的拒绝记录未知。",
+  "Counted since each node started. On a public port, scanners cause some.":
+    "自各节点启动以来的计数。在公网端口上，部分拒绝由扫描器引起。",
+  "{n} refusal|{n} refusals": "{n} 次拒绝",
+  "{n} time|{n} times": "{n} 次",
 };

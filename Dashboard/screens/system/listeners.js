@@ -5,10 +5,13 @@ import { h } from "../../core/dom.js";
 import { number, timestamp } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { boundURL } from "../../components/addresses.js";
+import { openDialog } from "../../components/dialog.js";
+import { button } from "../../components/form.js";
 import { byHealth, healthBadge, healthRank, healthText } from "../../components/health.js";
 import { card } from "../../components/layout.js";
 import { loginCell } from "../../components/logins.js";
-import { badge } from "../../components/states.js";
+import { refusalList } from "../../components/refusals.js";
+import { badge, notice } from "../../components/states.js";
 import { listTable } from "../../components/table.js";
 
 /**
@@ -53,8 +56,26 @@ function nodeLines(listener) {
 }
 
 /** @param {Listener} listener */
-function healthCell({ health }) {
-  return [healthBadge(health), health.next && h("small", { class: "below wrap cause" }, healthText(health))];
+function refusalsButton({ id, refusals: { causes, unknown_nodes: unknown } }) {
+  if (!causes.length) return null;
+  const show = () =>
+    openDialog(t("Refusals of {listener}", { listener: id }), [
+      unknown.length > 0 && notice("warning", t("The refusals of {nodes} are unknown.", { nodes: unknown.join(", ") })),
+      h("p", { class: "muted" }, t("Counted since each node started. On a public port, scanners cause some.")),
+      refusalList(causes),
+    ]);
+  const label = t("{n} refusal|{n} refusals", { n: causes.reduce((sum, { count }) => sum + count, 0) });
+  return h("small", { class: "below" }, button([unknown.length > 0 && "≥ ", label], show, { class: "link" }));
+}
+
+/** @param {Listener} listener */
+function healthCell(listener) {
+  const { health } = listener;
+  return [
+    healthBadge(health),
+    health.next && h("small", { class: "below wrap cause" }, healthText(health)),
+    refusalsButton(listener),
+  ];
 }
 
 /** @param {Listener} listener */
