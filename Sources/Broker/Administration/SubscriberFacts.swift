@@ -26,7 +26,8 @@ package struct SubscriberFacts: Sendable {
         queuedBytes = session.queue.bytes
         loss = session.statistics.recentLoss(now: shard.context.wall)
         if let denied = session.statistics.denials[.publishDenied],
-            shard.authorizer.denials.publishers.isReported(key: session.publisherKey, now: shard.context.now)
+            shard.authorizer.denials.publishers.isReported(
+                key: Authorizer.publisherKey(of: session), now: shard.context.now)
         {
             denial = denied.latest.first
         }

@@ -150,10 +150,18 @@ final class Authorizer {
                 return false
             }
             if !exchange(&connection.authorization.isLastAllowed, with: true) {
-                denials.publishers.noteAllowed(key: session.publisherKey)
+                denials.publishers.noteAllowed(key: Self.publisherKey(of: session))
             }
             return true
         }
+    }
+
+    /// Identifies a client in ``DeniedPublishers``: by its id, or by its login and address if the broker has assigned the id.
+    static func publisherKey(of session: Session) -> UInt64 {
+        let isAssigned = (session.connection as? Connection)?.terms.hasAssignedClientID == true
+        let isByLogin = isAssigned && session.access?.isAnonymous == false
+        let name = isByLogin ? "\(session.username ?? "")\0\(session.publisher.peerHost)" : session.clientID
+        return withBytes(name) { topicHash($0) }
     }
 
     private func recordDenied(
@@ -163,7 +171,8 @@ final class Authorizer {
             .publishDenied, topic: request.topic, decision, by: session.publisher, in: session, at: context.wall)
         // An authorizer that fails has an alarm of its own.
         guard !decision.isFailure, let client = connection.authorization.client else { return refusal }
-        denials.publishers.noteDenied(request, refusal, of: client, key: session.publisherKey, now: context.now)
+        denials.publishers.noteDenied(
+            request, refusal, of: client, key: Self.publisherKey(of: session), now: context.now)
         // The next allowed message must take the slow path, which ends the streak.
         connection.authorization.isLastAllowed = false
         connection.authorization.forgetAllowedPublishes()

@@ -301,7 +301,9 @@ package final class BrokerNode: @unchecked Sendable {
         zip(listenerContexts, boundListeners).map {
             ListenerStatus(
                 $0.context, address: $0.address, isRunning: acceptor?.isListening($0.context) ?? false,
-                login: access?.login(on: $0.context.id), validities: $1.validities,
+                login: access?.login(on: $0.context.id),
+                validities: $1.validities
+                    + certificateAlarms.validities(inFile: $1.options.publicEndpoint.certificateFile),
                 denials: services.denials.tally(ofListener: $0.context.id))
         }
     }

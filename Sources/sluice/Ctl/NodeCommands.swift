@@ -104,6 +104,7 @@ struct ListenerCommands: ParsableCommand {
 
         private func lines(_ listener: NodeOperations.Listener) -> String {
             let limits = [listener.maxConns, listener.maxConnsPerAddress].map { $0.string ?? $0.text }
+            let certificate = listener.details?.publicCertificate
             let fields = Text.fields(
                 width: 21,
                 [
@@ -113,6 +114,9 @@ struct ListenerCommands: ParsableCommand {
                     ("refused_by_address", listener.refusedByAddress),
                     ("login", listener.login.map { "\($0.state.rawValue) (\($0.reason.text))" } ?? "unknown"),
                     ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
+                    ("public_urls", listener.details?.publicUrls?.joined(separator: " ")),
+                    ("public_certificate", certificate?.subject ?? certificate?.problem),
+                    ("certificate_until", expiry(of: listener)),
                 ])
             let counts = Text.fields(
                 width: 21,
@@ -121,17 +125,24 @@ struct ListenerCommands: ParsableCommand {
             return String("\(listener.id)\n\(fields)\(counts)\(listener.health.fields(width: 21))\(latest)".dropLast())
         }
 
+        /// Of the certificate that clients see.
+        private func expiry(of listener: NodeOperations.Listener) -> String? {
+            listener.details?.publicCertificate?.expiresAt ?? listener.details?.certificateExpiresAt
+        }
+
         private func row(_ listener: NodeOperations.Listener) -> [Cell] {
             let anonymous = listener.login.map { $0.state == .open ? 0 : $0.clientsWithoutLogin } ?? 0
             let problem = listener.health.flatMap { $0.state.needsAttention ? $0 : nil }
             return [
                 Cell("Listener", listener.id), Cell("Address", listener.listenOn),
+                Cell("Public address", listener.details?.publicUrls?.joined(separator: " ")),
                 Cell("Running", flag: listener.running),
                 Cell("Login", listener.login?.state.rawValue ?? "unknown"), Cell("Health", listener.health.word),
                 Cell("Clients", count: listener.currentConn),
                 Cell("Without login", count: anonymous > 0 ? anonymous : nil),
                 Cell("Refused", count: listener.refused, .minor),
                 Cell("Limit", count: listener.maxConns.integer, .minor),
+                Cell("Certificate until", expiry(of: listener).map { String($0.prefix(10)) }, .minor),
                 Cell(note: problem?.message), Cell(note: problem?.next.map { "Next: \($0)" }),
             ]
                 + RefusalCause.allCases.indices.map { index in

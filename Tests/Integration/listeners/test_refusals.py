@@ -69,7 +69,7 @@ def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates
     assert counts(node, "tcp:proxied") == {"proxy_header_malformed": 1}
     shown = node.ctl("listeners").stdout
     assert "handshakes_failed    : 53" in shown and "unknown ca" in shown and "canary" not in shown and "\u202e" not in shown
-    assert b'emqx_listener_refusals{id="ssl:default",kind="handshakes_failed"} 53' in node.api.call("GET", "prometheus/stats").body
+    assert 'emqx_listener_refusals{id="ssl:default",kind="handshakes_failed"} 53' in node.api.get("prometheus/stats")
     node.wait_for_output("does not trust the listener's certificate")
     assert node.output.count("does not use TLS") < 5
     assert set(alarms(node)) == before

@@ -48,6 +48,8 @@ package enum NodeOperations {
         package var connections: Int
         package var sessions: Int
         package var host: HostStatus
+        /// Whether `sluice init` has written its configuration; nil from an older node.
+        package var isFromInit: Bool?
     }
 
     package struct Listener: ControlMessage {
@@ -131,7 +133,7 @@ package enum NodeOperations {
         return Info(
             node: node.name, role: plane.role, version: node.version,
             uptimeMs: Int(node.uptimeMilliseconds), connections: node.connectedClients, sessions: node.sessionCount,
-            host: .current)
+            host: .current, isFromInit: plane.settings.active.isFromInit)
     }
 
     package static let listeners = ControlOperation<Empty, [Listener]>.query("listeners") { plane, _, _ in

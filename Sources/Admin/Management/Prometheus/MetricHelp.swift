@@ -113,6 +113,7 @@ enum MetricHelp {
         "delivery.dropped.kicked": "Deliveries dropped because the client was kicked",
         "delivery.dropped.banned": "Deliveries dropped because the client was banned",
         "delivery.dropped.node_stopped": "Queued QoS 0 deliveries dropped because the node stopped",
+        "delivery.dropped.refused": "Deliveries that the subscriber answered with a failure code",
         "delivery.dropped.too_large": "Deliveries above the client's maximum packet size",
         "client.connect": "Connection attempts",
         "client.connack": "Connection attempts that were answered",

@@ -28,11 +28,3 @@ final class Denials: Sendable {
         return refusal
     }
 }
-
-extension Session {
-    /// Identifies its client in ``DeniedPublishers``: by the client id, or by user and address if the broker has assigned it.
-    var publisherKey: UInt64 {
-        let isAssigned = (connection as? Connection)?.terms.hasAssignedClientID == true
-        return withBytes(isAssigned ? "\(username ?? "")\0\(publisher.peerHost)" : clientID) { topicHash($0) }
-    }
-}
