@@ -40,7 +40,8 @@ def shake_hands(port, context):
 def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates):
     tls, slow, ws, proxied = (free_port() for _ in range(4))
     files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
-    strict = {"cacertfile": str(certificates / "ca.pem"), "verify": "verify_peer", "fail_if_no_peer_cert": True, "versions": ["tlsv1.3"]}
+    strict = {"cacertfile": str(certificates / "ca.pem"), "verify": "verify_peer", "fail_if_no_peer_cert": True,
+              "versions": ["tlsv1.3"]}
     node = serve(sluice, config={"log": {"level": "warning"}, "listeners": {
         "ssl": {"default": {"bind": f"127.0.0.1:{tls}", "ssl_options": files | strict},
                 "slow": {"bind": f"127.0.0.1:{slow}", "ssl_options": files | {"handshake_timeout": "100ms"}}},
@@ -68,7 +69,8 @@ def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates
     assert counts(node, "ws:default") == {"wrong_path": 1, "wrong_subprotocol": 1, "wrong_origin": 1, "not_upgrade": 1}
     assert counts(node, "tcp:proxied") == {"proxy_header_malformed": 1}
     shown = node.ctl("listeners").stdout
-    assert "handshakes_failed    : 53" in shown and "unknown ca" in shown and "canary" not in shown and "\u202e" not in shown
+    assert "handshakes_failed    : 53" in shown and "unknown ca" in shown
+    assert "canary" not in shown and "\u202e" not in shown
     assert 'emqx_listener_refusals{id="ssl:default",kind="handshakes_failed"} 53' in node.api.get("prometheus/stats")
     node.wait_for_output("does not trust the listener's certificate")
     assert node.output.count("does not use TLS") < 5
@@ -77,9 +79,11 @@ def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates
 
 
 def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, client):
-    rules = [{"permission": "allow", "action": "all", "topics": ["ok/#"]}, {"permission": "deny", "action": "all", "topics": ["no/#"]}]
+    rules = [{"permission": "allow", "action": "all", "topics": ["ok/#"]},
+             {"permission": "deny", "action": "all", "topics": ["no/#"]}]
     sources = [{"type": "built_in_database"}, {"type": "file", "rules": rules}]
-    node = serve(sluice, config={"authentication": [BUILT_IN], "authorization": {"no_match": "deny", "sources": sources}})
+    authorization = {"no_match": "deny", "sources": sources}
+    node = serve(sluice, config={"authentication": [BUILT_IN], "authorization": authorization})
     node.api.post("authentication/password_based:built_in_database/users", {"user_id": "meter", "password": "s3cret"})
 
     def device(name, **options):
