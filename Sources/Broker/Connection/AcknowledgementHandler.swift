@@ -60,6 +60,7 @@ final class AcknowledgementHandler {
         guard session.isPersistent, let position = recorder?.takeUnsent(ack.packetIdentifier, qos: 1, of: session)
         else { return toleratesUnmatched(ack, .puback, session, writer) }
         recorder?.acknowledged(position: position, of: session)
+        if ack.reasonCode.isError { delivery.drops.refused(nil, with: ack.reasonCode, session: session) }
         return true
     }
 
@@ -71,8 +72,9 @@ final class AcknowledgementHandler {
             return true
         }
         if ack.reasonCode.isError {
-            if let refused = session.inflight.finish(identifier, phase: .published, qos: 2), session.isPersistent {
-                recorder?.acknowledged(position: refused.position, of: session)
+            if let refused = session.inflight.finish(identifier, phase: .published, qos: 2) {
+                if session.isPersistent { recorder?.acknowledged(position: refused.position, of: session) }
+                delivery.drops.refused(refused, with: ack.reasonCode, session: session)
             }
             delivery.sendQueued(of: session)
             return true
@@ -93,7 +95,7 @@ final class AcknowledgementHandler {
     private func handleUnsentPubrec(_ ack: AckView, position: UInt64, _ session: Session, _ writer: PacketWriter) {
         guard !ack.reasonCode.isError else {
             recorder?.acknowledged(position: position, of: session)
-            return
+            return delivery.drops.refused(nil, with: ack.reasonCode, session: session)
         }
         session.inflight.add(
             nil, qos: 2, isRetained: false, identifiers: SubscriptionIdentifiers(), identifier: ack.packetIdentifier,
@@ -122,6 +124,9 @@ final class AcknowledgementHandler {
 
     @inline(__always)
     private func countAcknowledged(_ entry: InflightEntry, _ ack: AckView, _ session: Session) {
+        guard !ack.reasonCode.isError else {
+            return delivery.drops.refused(entry, with: ack.reasonCode, session: session)
+        }
         context.counters.messagesAcked.add(1)
         if rules.wantsAcked { reportAcknowledged(entry, ack, session) }
     }

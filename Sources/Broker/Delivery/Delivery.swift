@@ -5,7 +5,7 @@ import MQTTCodec
 final class Delivery {
     private let context: ShardContext
     private let rules: RuleEvents
-    private let drops: DropReporter
+    let drops: DropReporter
     private let moves: MovingSessions
     private let retained: RetainedLookup
     private let sender: (any QueueSending)?

@@ -1,3 +1,5 @@
+import MQTTCodec
+
 /// Counts dropped messages, raises their rule events, and reports the sessions that lose messages. Confined to its shard.
 final class DropReporter {
     private let context: ShardContext
@@ -40,6 +42,17 @@ final class DropReporter {
         }
         counters.countDropped(reason)
         if reason == .queueFull { losses.add(1, .queueFull, clientID: clientID) }
+    }
+
+    /// The subscriber has answered with a failure code, so the message is not sent again. [MQTT-4.4.0-2]
+    /// - Parameter entry: nil for a message of an earlier connection that has not been read from the session log yet.
+    @inline(never)
+    func refused(_ entry: InflightEntry?, with code: ReasonCode, session: Session) {
+        count(1, of: session, reason: .refused, cause: nil)
+        guard rules.wantsDeliveryDropped, let entry, let message = entry.message else { return }
+        withExtendedLifetime(message) {
+            rules.deliveryRefused(message.view, as: entry.delivery, session: session, code: code)
+        }
     }
 
     /// The session log dropped messages from a full queue, and did not send them along.

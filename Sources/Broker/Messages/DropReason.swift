@@ -6,6 +6,8 @@ enum DropReason: Int, CaseIterable {
     case sessionExpired, sessionEnded, sessionReplaced, cleanStart, kicked, banned
     /// It was queued only in the memory of a node that stopped.
     case nodeStopped
+    /// The subscriber has answered with a PUBACK or PUBREC that has a failure code.
+    case refused
 
     var text: StaticString {
         switch self {
@@ -21,6 +23,7 @@ enum DropReason: Int, CaseIterable {
         case .kicked: "kicked"
         case .banned: "banned"
         case .nodeStopped: "node_stopped"
+        case .refused: "refused"
         }
     }
 }

@@ -13,6 +13,8 @@ final class MessageEvent: EventColumns {
     var reason: StaticString = ""
     /// Set only for `schema.validation_failed`.
     var failure: CheckFailure?
+    /// Set only for a `delivery.dropped` that the subscriber has refused.
+    var refusal: ReasonCode?
     /// Of the acknowledgement, encoded.
     var acknowledgement = Bytes(start: nil, count: 0)
     /// Of a published message; see ``RuleStage/withDefinitions(_:_:)``.
@@ -32,11 +34,13 @@ final class MessageEvent: EventColumns {
     private static let publishColumns = EventName.messagePublish.columns.map { Column($0) }
     private static let sparkplugColumns = publishColumns + [.sparkplugMetrics]
     private static let droppedColumns = columns[.messageDropped] ?? []
+    private static let refusedColumns = (columns[.deliveryDropped] ?? []) + [pubackCode]
 
     var present: [Column] {
         switch kind {
         case .messagePublish: definitions.isUndefined ? Self.publishColumns : Self.sparkplugColumns
         case .messageDropped: Self.droppedColumns
+        case .deliveryDropped where refusal != nil: Self.refusedColumns
         default: Self.columns[kind] ?? Self.publishColumns
         }
     }
@@ -83,6 +87,7 @@ final class MessageEvent: EventColumns {
         case Self.fromClientID: receiver == nil ? .undefined : message.publisher?.clientIDValue ?? .undefined
         case Self.fromUsername: receiver == nil ? .undefined : message.publisher?.usernameValue ?? .undefined
         case Self.reasonColumn: kind == .messageDropped || kind == .deliveryDropped ? .atom(reason) : .undefined
+        case Self.pubackCode: refusal.map { .integer(Int($0.rawValue)) } ?? .undefined
         case Self.pubackProps:
             kind == .messageAcked
                 ? try MessageProperties.value(of: acknowledgement, set: .acknowledgement, from: .client, in: arena)
@@ -113,6 +118,7 @@ final class MessageEvent: EventColumns {
     private static let fromUsername = Column("from_username")
     private static let reasonColumn = Column("reason")
     private static let pubackProps = Column("puback_props")
+    private static let pubackCode = Column("puback_code")
 
     /// Whom `clientid` names: the receiver where there is one, the publisher otherwise.
     private var client: Publisher? { receiver ?? message.publisher }

@@ -99,6 +99,13 @@ final class RuleEvents {
         run(set, kind: .deliveryDropped, message, delivery, session)
     }
 
+    func deliveryRefused(_ message: MessageView, as delivery: DeliveryTraits, session: Session, code: ReasonCode) {
+        window.evaluateBacklog()
+        event.refusal = code
+        deliveryDropped(message, as: delivery, session: session, reason: .refused)
+        event.refusal = nil
+    }
+
     private func isIgnored(_ message: MessageView) -> Bool {
         ignoresSystemTopics && message.topic.starts(with: "$SYS/".utf8)
     }
