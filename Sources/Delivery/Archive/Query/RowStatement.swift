@@ -107,21 +107,24 @@ final class RowStatement {
         ArchiveError(diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
     }
 
-    /// Checks the paths against the schema, if the query's topics lie within a declaration.
+    /// Checks the paths against the schemas of the query's topics. An unknown field is an error if all these topics lie
+    /// within one declaration. Otherwise another payload may have it, so it is a warning, and only if no schema has it.
     /// - Returns: the warnings.
     private static func checkPaths(_ filter: ArchiveFilter, _ resources: RuleResources) throws(ArchiveError) -> [String]
     {
         let topic = filter.topic ?? "#"
-        let declared = resources.payloads.declarations.flatMap(\.topics)
-        guard !topic.contains(where: "\"\\".contains),
-            declared.contains(where: { FilterRelation.isSubset(topic, of: $0) })
-        else { return [] }
-        let sql = sql(filter, from: topic)
+        let typed = resources.payloads.declarations.filter { $0.schemaName != nil || $0.format == .sparkplug }
+        let common = typed.flatMap(\.topics).compactMap { FilterRelation.intersection(topic, $0) }
+            .filter { !$0.contains(where: "\"\\".contains) }
+        guard !common.isEmpty else { return [] }
+        // With several filters, the checker reports only what all their schemas lack.
+        let sql = sql(filter, from: common.joined(separator: "\", \""))
         let found = CompiledRule.compile(sql: sql, id: "query", options: CompileOptions(resources: resources))
-            .diagnostics
+            .diagnostics.filter { $0.code == .unknownField || $0.code == .unlistedField }
+        let isWithinOne = common.contains { FilterRelation.isSubset(topic, of: $0) }
         let unknown = found.filter { $0.code == .unknownField }
-        guard unknown.isEmpty else { throw error(unknown, in: sql) }
-        return found.filter { $0.code == .unlistedField }.map { $0.message + ($0.hint.map { "; \($0)" } ?? "") }
+        guard unknown.isEmpty || !isWithinOne else { throw error(unknown, in: sql) }
+        return found.map { (isWithinOne ? "" : "on the typed topics, ") + $0.message + ($0.hint.map { "; \($0)" } ?? "") }
     }
 
     func setNode(_ node: String) { columns.node = node }
