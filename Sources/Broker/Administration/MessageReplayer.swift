@@ -43,6 +43,8 @@ package struct MessageReplayer: Sendable {
     package struct Receipt: Sendable {
         /// Those that may have got rows.
         package var sinks: [SinkHandle] = []
+        /// One for each archived message.
+        package var outcomes: [ReplayOutcome] = []
         /// The name of the last error, if an action has failed on a result.
         package var error: String?
         /// The messages that the results have become.
@@ -161,15 +163,17 @@ package struct MessageReplayer: Sendable {
                 )
                 defer { withExtendedLifetime((message, arena)) {} }
                 arena.reset()
-                shard.rules.withDefinitions(SparkplugResolution.definitions(inDetail: original.detail, arena)) {
+                let definitions = SparkplugResolution.definitions(inDetail: original.detail, arena)
+                let outcome = shard.rules.withDefinitions(definitions) {
                     if case .sink(let worker) = target, let everything {
                         return shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker, id: key)
                     }
                     let taking = rules.filter { $0.takes(topic: message.view.topic) }
                     for rule in taking { used[rule.id] = rule }
                     shard.rules.repeats.note(message.view.id, as: .init(key: key))
-                    shard.rules.replayer.replay(message.view, through: taking)
+                    return shard.rules.replayer.replay(message.view, through: taking)
                 }
+                receipt.outcomes.append(outcome)
             }
             receipt.sinks = if case .sink(let worker) = target { [worker] } else { used.values.flatMap(\.workers) }
             return shard.pipeline.publishReplayed()

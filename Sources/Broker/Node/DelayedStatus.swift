@@ -1,4 +1,6 @@
 import Access
+import Buffers
+import Topics
 
 /// A delayed message as administration shows it.
 package struct DelayedStatus: Sendable {
@@ -40,6 +42,19 @@ extension BrokerNode {
 
     /// Soonest first.
     package var delayedMessages: [DelayedStatus] { delayed.all.map { DelayedStatus($0) } }
+
+    /// Those with this target topic and publisher, where nil is any, that arrived in the period. Soonest first.
+    /// - Parameter filter: a valid topic filter.
+    package func delayedMessages(to filter: String?, from clientID: String?, arrivedIn period: ClosedRange<Int64>)
+        -> [DelayedStatus]
+    {
+        delayed.all.filter { delayed in
+            let view = delayed.message.view
+            return period.contains(view.traits.receivedAt)
+                && (clientID == nil || delayed.message.header.publisher?.clientID == clientID)
+                && filter.map { withBytes($0) { TopicSyntax.matches(filter: $0, topic: view.topic) } } ?? true
+        }.map(DelayedStatus.init)
+    }
 
     /// - Parameter id: as ``DelayedStatus/id`` gives it.
     package func delayedMessage(id: String) -> DelayedStatus? {

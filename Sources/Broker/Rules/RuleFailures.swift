@@ -41,6 +41,9 @@ final class RuleFailures {
     /// The size of the payloads that the failed rows of the current event and rule have given to `on_error`.
     private var reportedBytes = 0
     private var replay: Replay?
+    private var isWatching = false
+    /// Of the archived message that is being replayed.
+    private var watched: ReplayFailure?
     private lazy var encoder = FailedEventEncoder(node: writer.context.node)
 
     init(writer: RowWriter, pending: PendingRows, shard: ShardContext) {
@@ -82,7 +85,7 @@ final class RuleFailures {
     ) {
         hasFailedRows = true
         if error.isBound { hasHitBound = true }
-        note(error, in: part, runner)
+        note(error, in: part, action: place.action, runner)
         let target = runner.actionLetters[place.action]
         var isTaken = false
         // Each report repeats the payload, and a FOREACH can fail on thousands of rows.
@@ -102,6 +105,7 @@ final class RuleFailures {
             let detail = part == .action ? error.explanation : error.name
             writer.tracer.note(runner.rule, action: place.action, .failed, detail)
         }
+        if part == .template, target == nil { watched?.add(.actionDeadLetter) }
         guard !isTaken, part != .template || target != nil else { return }
         if let known = failedRows.firstIndex(where: { $0.action == place.action }) {
             failedRows[known].rows.append(place.row)
@@ -140,6 +144,15 @@ final class RuleFailures {
         return replay.take()?.error
     }
 
+    /// Runs the replay of one archived message.
+    /// - Returns: nil if no rule and no action has failed on it.
+    func watching(_ body: () -> Void) -> ReplayFailure? {
+        isWatching = true
+        body()
+        isWatching = false
+        return watched.take()
+    }
+
     // MARK: on_error
 
     /// - Returns: whether the rule's `on_error` has taken the event.
@@ -152,7 +165,11 @@ final class RuleFailures {
         return true
     }
 
-    private func note(_ error: EvaluationError, in part: RuleFailure.Part, _ runner: RuleRunner) {
+    private func note(_ error: EvaluationError, in part: RuleFailure.Part, action: Int? = nil, _ runner: RuleRunner) {
+        if isWatching, watched == nil {
+            let subject = part.subject(action: action.map { runner.rule.actionKeys[$0].name })
+            watched = ReplayFailure(error, in: "\(subject) of the rule \(runner.rule.id)")
+        }
         runner.counters.note(error, in: part, of: writer.record)
         shard.lines.debug(
             "A rule failed.",
@@ -183,6 +200,8 @@ final class RuleFailures {
         _ error: EvaluationError, in part: RuleFailure.Part, _ rows: FailedEvent.Rows?, _ rule: InstalledRule,
         event: any EventColumns, message: MessageView?
     ) {
+        var destination = ReplayFailure.Destination.discarded
+        defer { watched?.add(destination) }
         guard let message, writer.kind == .result || writer.kind == .message && message.traits.qos > 0 else { return }
         // A replay removes the dead letter that this one replaces.
         let admission = replay == nil ? rule.letters.admit(bytes: message.payload.count) : .accepted
@@ -200,6 +219,7 @@ final class RuleFailures {
                 id, of: event, writer.kind, record, message, rows, rule: rule, cause: error.name)
             letter.reason = part.subject(action: rows?.key.name) + " failed: " + error.explanation
             pending.add(letter, of: rule)
+            destination = .ruleDeadLetter
             writer.tracer.note(rule, letter: id, error.name)
         } catch {
             rule.letters.store.countUnstored(1)

@@ -38,14 +38,19 @@ final class RuleReplayer {
 
     // MARK: Archived messages
 
-    func replay(_ message: MessageView, through rules: [InstalledRule]) {
-        guard let set = sets.runner(for: rules, topic: message.topic) else { return }
+    func replay(_ message: MessageView, through rules: [InstalledRule]) -> ReplayOutcome {
+        guard let set = sets.runner(for: rules, topic: message.topic) else { return .unmatched }
         window.evaluateBacklog()
-        writer.replaying { evaluator.run(set, published: message) }
+        func rowCount() -> Int { rules.reduce(0) { $0 + sets.runner(of: $1).counters.rows.current } }
+        let before = rowCount()
+        let failure = failures.watching { writer.replaying { evaluator.run(set, published: message) } }
+        return failure.map(ReplayOutcome.failed) ?? (rowCount() > before ? .taken : .filtered)
     }
 
     /// The sink keeps a row that it cannot render.
-    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to sink: SinkHandle, id: DeliveryID) {
+    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to sink: SinkHandle, id: DeliveryID)
+        -> ReplayOutcome
+    {
         window.evaluateBacklog()
         let event = evaluator.event
         event.kind = .messagePublish
@@ -59,9 +64,14 @@ final class RuleReplayer {
         record.deliveryID = id
         writer.begin(record, kind: .message)
         rows.removeAll()
-        guard case .passed(1...) = rule.evaluate(event, in: context, rows: rows) else { return }
+        switch rule.evaluate(event, in: context, rows: rows) {
+        case .passed(1...): break
+        case .passed, .noResult: return .filtered
+        case .failed(let error): return .failed(ReplayFailure(error, in: "SELECT *", destination: .discarded))
+        }
         writer.replaying { writer.append(rows[0], to: sets.appender(of: sink), sink.replayUse) }
-        context.actionFailure = nil
+        guard let error = context.actionFailure.take() else { return .taken }
+        return .failed(ReplayFailure(error, in: "the action's templates", destination: .actionDeadLetter))
     }
 
     // MARK: Results

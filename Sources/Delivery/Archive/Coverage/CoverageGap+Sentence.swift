@@ -40,6 +40,11 @@ extension CoverageGap {
                 + "\(count == 1 ? "is" : "are") missing: deleted outside Sluice, for example by a bucket's lifecycle rule"
         case .otherBucket: "rows of \(name) \(upTo) were uploaded to another bucket or prefix, which was not searched"
         case .bucketNotSearched: "rows of \(name) \(upTo) are only in object storage, which was not searched"
+        case .noArchive: "there is no archive, so nothing was recorded; write `archive: {flow: {}}` into a rule file"
+        case .delayed:
+            "\(count == 1 ? "1 delayed message is" : "\(count ?? 0) delayed messages are") waiting, and not archived "
+                + "until due"
+                + (delayed?.first.map { "; the next is \($0.id) on \($0.topic), at \(time($0.dueAt))" } ?? "")
         }
     }
 

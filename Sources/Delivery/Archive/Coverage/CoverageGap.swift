@@ -28,11 +28,35 @@ package struct CoverageGap: Sendable, Hashable, Codable {
         case deleted
         case otherBucket = "other_bucket"
         case bucketNotSearched = "bucket_not_searched"
+        /// No node has an archive, or files of one. Only answers have this cause and the next; nodes do not exchange them.
+        case noArchive = "no_archive"
+        /// Messages are archived when their delay has ended.
+        case delayed
 
         /// Whether an archive that had begun stopped recording for a time, or lost rows that it had taken.
         package var isInterruption: Bool {
             [.disabled, .removed, .cannotRun, .queueFull, .expired, .failed, .unwritten, .stopped, .crashed].contains(
                 self)
+        }
+    }
+
+    /// A message that waits for its delay.
+    package struct DelayedMessage: Sendable, Hashable, Codable {
+        package let id: String
+        package let node: String
+        package let clientid: String
+        /// The topic that it will be published to.
+        package let topic: String
+        package let receivedAt: Int64
+        package let dueAt: Int64
+
+        package init(id: String, node: String, clientid: String, topic: String, receivedAt: Int64, dueAt: Int64) {
+            self.id = id
+            self.node = node
+            self.clientid = clientid
+            self.topic = topic
+            self.receivedAt = receivedAt
+            self.dueAt = dueAt
         }
     }
 
@@ -56,6 +80,8 @@ package struct CoverageGap: Sendable, Hashable, Codable {
     package var recorded: [String]?
     /// The condition of a selective rule, the keys of `retention`, or why queued rows are not written.
     package var detail: String?
+    /// With the cause `delayed`: those of the messages that are due first.
+    package var delayed: [DelayedMessage]?
     /// ``sentence(time:)`` in UTC, in an answer.
     package var message = ""
 

@@ -124,7 +124,9 @@ final class RowStatement {
         let isWithinOne = common.contains { FilterRelation.isSubset(topic, of: $0) }
         let unknown = found.filter { $0.code == .unknownField }
         guard unknown.isEmpty || !isWithinOne else { throw error(unknown, in: sql) }
-        return found.map { (isWithinOne ? "" : "on the typed topics, ") + $0.message + ($0.hint.map { "; \($0)" } ?? "") }
+        return found.map {
+            (isWithinOne ? "" : "on the typed topics, ") + $0.message + ($0.hint.map { "; \($0)" } ?? "")
+        }
     }
 
     func setNode(_ node: String) { columns.node = node }
