@@ -38,6 +38,12 @@ struct ArchivedMessage: Decodable {
 
     var isRedacted: Bool { detail.hasSuffix(#""redacted":true}"#) }
 
+    /// The failure code with which a subscriber has refused the delivery.
+    var refusal: ReasonCode? {
+        guard event == "delivery.dropped", reason == "refused" else { return nil }
+        return JSONValue(Array(detail.utf8))?["puback_code"]?.integer.map { ReasonCode(rawValue: UInt8(clamping: $0)) }
+    }
+
     private var properties: Properties {
         var properties = Properties()
         guard !detail.isEmpty, let details = JSONValue(Array(detail.utf8)), let given = details["pub_props"] else {

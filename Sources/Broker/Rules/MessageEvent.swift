@@ -34,13 +34,13 @@ final class MessageEvent: EventColumns {
     private static let publishColumns = EventName.messagePublish.columns.map { Column($0) }
     private static let sparkplugColumns = publishColumns + [.sparkplugMetrics]
     private static let droppedColumns = columns[.messageDropped] ?? []
-    private static let refusedColumns = (columns[.deliveryDropped] ?? []) + [pubackCode]
+    private static let unrefusedColumns = (columns[.deliveryDropped] ?? []).filter { $0 != pubackCode }
 
     var present: [Column] {
         switch kind {
         case .messagePublish: definitions.isUndefined ? Self.publishColumns : Self.sparkplugColumns
         case .messageDropped: Self.droppedColumns
-        case .deliveryDropped where refusal != nil: Self.refusedColumns
+        case .deliveryDropped where refusal == nil: Self.unrefusedColumns
         default: Self.columns[kind] ?? Self.publishColumns
         }
     }

@@ -87,10 +87,16 @@ extension EventDeclaration {
                     [
                         "queue_full", "no_local", "expired", "qos0_msg", "too_large", "session_expired",
                         "session_ended", "session_replaced", "clean_start", "kicked", "banned", "node_stopped",
+                        "refused",
                     ]
                 )
             ],
-            delivered + [EventColumn("reason", .word, "Why.")]),
+            delivered + [
+                EventColumn("reason", .word, "Why."),
+                EventColumn(
+                    "puback_code", .integer, optional: true,
+                    "With the reason `refused`, the failure code in the subscriber's PUBACK or PUBREC; absent otherwise."),
+            ]),
         EventDeclaration(
             .schemaValidationFailed, ["$events/schema_validation_failed", "$events/schema_validation/failed"],
             "A message's payload was invalid; once for each declaration or validation that it has failed.",

@@ -19,6 +19,7 @@ NOT_PLANTED = {
     "message.node_queue_full": "it never occurs",
     "message.node_removed": "it never occurs",
     "delivery.session_replaced": "it needs a join of two clusters, or a race with a takeover",
+    "delivery.refused": "its step is not `dropped`; test_archive_reports.py has it",
 }
 NOT_ON_ONE_NODE = {"message.node_down"}
 

@@ -107,8 +107,8 @@ def test_each_event_has_the_declared_columns_and_no_other(story):
     for event, declared in declarations().items():
         lines = of(story["published" if event == "message.publish" else "all"], event)
         assert lines, event
-        # No client here violates the protocol: archive/test_archive_timeline.py has those.
-        columns = [column for column in declared["columns"] if column["name"] != "reason_detail"]
+        # No client here violates the protocol or refuses a message: the tests in archive/ have those.
+        columns = [column for column in declared["columns"] if column["name"] not in ("reason_detail", "puback_code")]
         for line in lines:
             assert set(line) - {"metadata"} == {column["name"] for column in columns}, event
             for column in columns:

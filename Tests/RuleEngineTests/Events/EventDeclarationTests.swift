@@ -41,7 +41,7 @@ import Testing
         ),
         (
             .deliveryDropped,
-            "id reason from_clientid from_username clientid username payload peerhost peername topic qos flags pub_props publish_received_at"
+            "id reason from_clientid from_username clientid username payload peerhost peername topic qos flags pub_props publish_received_at puback_code"
         ),
         (
             .schemaValidationFailed,

@@ -1,4 +1,5 @@
 import JSONTree
+import MQTTCodec
 
 /// The steps of the stage `subscriber`: the recorded deliveries and drops, where the message is at present, and what is
 /// unknown. It does no I/O.
@@ -49,6 +50,10 @@ struct SubscriberSteps {
             Step(
                 stage: .subscriber, time: row.timestamp, node: row.node, subject: subject, outcome: outcome,
                 detail: detail)
+        }
+        if let code = row.refusal {
+            let hex = String(code.rawValue, radix: 16, uppercase: true)
+            return step(row.clientid, "refused", "0x\(hex) (\(code.eventName))")
         }
         return switch row.event {
         case "message.delivered": step(row.clientid, "delivered", "qos \(row.qos)")
