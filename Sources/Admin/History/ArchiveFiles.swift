@@ -104,6 +104,7 @@ package enum ArchiveFiles {
         list.gaps = plan.gaps
         list.damage = inventory.notes.damage
         list.add(inventory.coverage, of: request.archive)
+        list.coverage? += inventory.unarchived.map(\.withMessage)
         return list
     }.slow
 

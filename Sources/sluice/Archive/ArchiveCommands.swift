@@ -13,7 +13,7 @@ struct ArchiveCommands: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "query", abstract: "Search the archives of all nodes, oldest row first.",
             discussion:
-                "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
+                "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive, or none at all."
         )
 
         @OptionGroup var filter: ArchiveFilterOptions
@@ -78,6 +78,7 @@ struct ArchiveCommands: ParsableCommand {
                 var request = ArchiveStatsRequest(query: query, by: by, every: every)
                 if every != nil { request.follow(try filter.time.zone()) }
                 let result = try source.stats(request, rules: rules)
+                try ArchiveOperations.requireArchive(in: result.coverage)
                 var report = SearchReport(zone: try filter.time.zone(), isJSON: source.target.json)
                 report.add(
                     missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings,
@@ -111,7 +112,9 @@ struct ArchiveCommands: ParsableCommand {
                         ? try ControlJSON.encode(list.files, pretty: true) + "\n".utf8 : Array(table(list).utf8))
                 var report = SearchReport(zone: .system, isJSON: source.target.json)
                 report.print(list.recordings ?? [])
-                report.add(missing: list.missingNodes, gaps: list.gaps, damage: list.damage, coverage: list.coverage)
+                // The table already says that there is no archive.
+                let coverage = list.coverage?.filter { source.target.json || $0.cause != .noArchive }
+                report.add(missing: list.missingNodes, gaps: list.gaps, damage: list.damage, coverage: coverage)
                 try report.requireComplete()
             }
         }

@@ -133,7 +133,7 @@ struct ArchiveSource: ParsableArguments {
         guard try !ArchiveFile.all(in: path).isEmpty else {
             throw ControlError(
                 .notFound,
-                "there are no archive files in \(dir)\nNext: specify the folder that contains the date=… folders, or its parent"
+                "there are no archive files in \(dir)\nNext: specify the folder that contains the date=… folders, or its parent; a node records only with `archive:` in a rule file"
             )
         }
         return ArchiveStore(folder: path)

@@ -10,7 +10,8 @@ struct ArchiveReplay: NodeCommand {
         abstract: "Send archived messages to a topic, an action or a rule.",
         discussion: """
             A stateful rule runs on separate state, by the original times, and its actions get the results. Ctrl-C \
-            cancels a replay. One that ends early exits with 1, and prints the --resume that continues it.
+            cancels a replay. One that ends early exits with 1, and prints the --resume that continues it. It also \
+            exits with 1 if messages fail or are skipped or dropped, and with 4 if there is no archive.
             """)
 
     @OptionGroup var filter: ArchiveFilterOptions
@@ -25,15 +26,13 @@ struct ArchiveReplay: NodeCommand {
     @Option(help: "Stop after this many messages.") var limit: Int?
     @Flag(help: "With --to-topic: keep the retain flag.") var keepRetain = false
     @Flag(help: "With --to-topic: also run the rules on the messages.") var throughRules = false
-    @Flag(help: "Only count the messages, and a stateful rule's results.") var dryRun = false
+    @Flag(help: "Only count the messages, and what a rule's SQL makes of them.") var dryRun = false
     @OptionGroup var target: NodeTarget
 
     func run(on node: NodeSession) throws {
         let job = try watch(resume.map { try resume($0, on: node) } ?? start(on: node), node)
         try node.print(job, text: summary(of: job))
-        guard job.state == .done, job.skipped == 0, job.dropped ?? 0 == 0, job.backfill?.isComplete != false else {
-            throw ExitCode(1)
-        }
+        guard job.isSuccess else { throw ExitCode(1) }
     }
 
     private func start(on node: NodeSession) throws -> JobRecord {
@@ -61,16 +60,21 @@ struct ArchiveReplay: NodeCommand {
 
     private func summary(of job: JobRecord) -> String {
         var text = "\(job.dryRun ? "Would replay" : "Replayed") \(job.replayed) message\(job.replayed == 1 ? "" : "s")"
-        text += job.skipped > 0 ? "; \(job.skipped) skipped" : ""
+        let counts = [
+            (job.failures?.count, "failed"), (job.skipped, "skipped"),
+            (job.unmatched, "outside the rule's FROM"), (job.filtered, "filtered out by the rule"),
+        ]
+        for case (let count?, let label) in counts where count > 0 { text += "; \(count) \(label)" }
         text += job.dropped ?? 0 > 0 ? "; subscribers dropped \(job.dropped ?? 0).\n" : ".\n"
         if let results = job.backfill?.results {
             text += "\(job.dryRun ? "Would send" : "Sent") \(results) result\(results == 1 ? "" : "s").\n"
         }
+        if let failed = job.failedRows { text += "--where failed on up to \(failed.counting("row")).\n" }
         text += job.notes.lines(\.escaped)
         if job.state != .done { text += (job.error ?? "Cancelled.") + "\n" }
         if job.resumable == true { text += "To resume: sluice archive replay --resume \(job.id)\n" }
         // A cursor has no state.
-        let isUnfinished = job.backfill == nil && (job.state != .done || job.replayed + job.skipped == limit)
+        let isUnfinished = job.backfill == nil && (job.state != .done || job.handled == limit)
         if isUnfinished, !job.dryRun, let cursor = job.cursor { text += "To continue, add: --cursor \(cursor)\n" }
         return text
     }
@@ -92,7 +96,7 @@ struct ArchiveReplay: NodeCommand {
                     ? node.client.run(ReplayOperations.show, id)
                     : node.client.gather(ReplayOperations.show, id).requiringAnswer().answers[0].value
                 progress.show(
-                    job.replayed.counting("message") + (job.backfill.map { ", \($0.results.counting("result"))" } ?? "")
+                    job.handled.counting("message") + (job.backfill.map { ", \($0.results.counting("result"))" } ?? "")
                 )
             }
         } catch var error {

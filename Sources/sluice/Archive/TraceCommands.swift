@@ -67,8 +67,15 @@ struct TraceCommands: ParsableCommand {
                 try time.setPeriod(of: &query, since: since, until: until)
                 var (timeline, isEmpty) = (TimelinePrinter(zone: try time.tableZone()), true)
                 defer { timeline.finish() }
+                func page(_ query: ArchiveQuery) throws -> ArchiveResult {
+                    let page = try search(query)
+                    let delayed = (page.coverage ?? []).flatMap { $0.delayed ?? [] }
+                    isEmpty = isEmpty && delayed.isEmpty
+                    if !source.target.json { timeline.insert(delayed) }
+                    return page
+                }
                 try ArchivePager(
-                    search: search, limit: nil, allowsPartial: false, zone: time.zone(), isJSON: source.target.json
+                    search: page, limit: nil, allowsPartial: false, zone: time.zone(), isJSON: source.target.json
                 ).run(query) {
                     rows in
                     isEmpty = isEmpty && rows.isEmpty

@@ -21,13 +21,17 @@ struct ArchiveTry {
 
     /// More bad lines are counted and not shown.
     private static let shownLines = 100
+    private static let howToRecord = "Next: check the path; a node records only with `archive:` in a rule file"
 
     func run() throws {
         var run = ArchiveRun(rule, nowNanoseconds: now)
         let progress = ProgressLine()
         var shown = 0
         var failures: [String] = []
-        let files = try paths.flatMap(files)
+        let files: [String]
+        do { files = try paths.flatMap(self.files) } catch let error as ControlError {
+            throw unreadable(error.message, run.summary)
+        }
         func write(_ bytes: UnsafeRawBufferPointer) {
             guard !bytes.isEmpty else { return }
             progress.clear()
@@ -55,7 +59,7 @@ struct ArchiveTry {
         for path in files where !rule.isStateful {
             let reader: LineReader
             do throws(LineReader.Failure) { reader = try LineReader(path) } catch {
-                guard files.count > 1 else { throw unreadable(error.description) }
+                guard files.count > 1 else { throw unreadable(error.description, run.summary) }
                 failures.append(error.description)
                 continue
             }
@@ -67,8 +71,9 @@ struct ArchiveTry {
         progress.clear()
         try reportCoverage(of: run.summary)
         let failure = failures.isEmpty ? nil : failures.joined(separator: "\n")
-        Problems.print(line: json ? jsonSummary(run.summary, failure) : summary(run.summary))
-        if let failure { throw unreadable(failure) }
+        if !json { Problems.print(line: summary(run.summary)) }
+        if let failure { throw unreadable(failure, run.summary) }
+        if json { Problems.print(line: jsonSummary(run.summary, nil)) }
         if run.summary.badLines > 0 { throw ExitCode(5) }
         if run.summary.failed > 0 { throw ExitCode(4) }
         if run.summary.rows == 0 { throw ExitCode(3) }
@@ -88,9 +93,12 @@ struct ArchiveTry {
     /// A folder stands for the JSON Lines files below it, in the order of their names.
     private func files(_ path: String) throws -> [String] {
         var isFolder = false
-        guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder else {
-            return [path]
+        let exists = FileManager.default.fileExists(atPath: path, isDirectory: &isFolder)
+        // A node creates `archive/NAME` only if it has that archive.
+        guard exists || !path.split(separator: "/").suffix(2).contains("archive") else {
+            throw ControlError(.notFound, "there is no archive at \(path)\n\(Self.howToRecord)")
         }
+        guard isFolder else { return [path] }
         let managed = try ArchiveFile.all(in: path)
         if !json, let warning = RepeatedEvents.warning(archives: managed.map(\.name.archive), "evaluated") {
             Problems.print(line: "note: \(warning); give one archive's folder to avoid that")
@@ -100,12 +108,12 @@ struct ArchiveTry {
                 && name.contains(#/\.(jsonl|ndjson)(\.gz|\.zst)?$/#)
         }
         let found = others.sorted().map { "\(path)/\($0)" } + managed.map(\.path)
-        guard !found.isEmpty else { throw unreadable("\(path) has no archive and no .jsonl files") }
+        guard !found.isEmpty else { throw ControlError(.notFound, "\(path) has no archive and no .jsonl files\n\(Self.howToRecord)") }
         return found
     }
 
-    private func unreadable(_ text: String) -> ExitCode {
-        if !json { Problems.print(line: text) }
+    private func unreadable(_ text: String, _ summary: ArchiveRun.Summary) -> ExitCode {
+        Problems.print(line: json ? jsonSummary(summary, text) : text)
         return ExitCode(5)
     }
 

@@ -49,6 +49,8 @@ package struct AnswerCoverage {
         self.init(try SearchCoverage(in: store), filter)
     }
 
+    mutating func add(_ more: [CoverageGap]) { gaps += more.map(\.withMessage) }
+
     /// - Parameter isEmpty: whether the whole search has found nothing.
     package func gaps(isEmpty: Bool) -> [CoverageGap] { isEmpty ? gaps + hints : gaps }
 

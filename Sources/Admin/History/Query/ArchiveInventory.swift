@@ -12,6 +12,8 @@ struct ArchiveInventory {
         var settles: Bool
         /// Whether to look for files that somebody has deleted.
         var checksFiles: Bool?
+        /// Whether to look for matching messages that wait for their delay.
+        var findsDelayed: Bool?
     }
 
     struct Part: ControlMessage {
@@ -23,9 +25,13 @@ struct ArchiveInventory {
         var archives: [String]
         /// With `checksFiles`: the files of these reports that lie just outside the filter.
         var nearby: [FileEntry]?
+        /// With `findsDelayed`.
+        var delayed: DelayedMatches?
     }
 
     static let here = ControlOperation<Request, Part>.query("archive.inventory") { plane, _, request in
+        // Before the rows, so that a message that becomes due is either reported or found.
+        let delayed = request.findsDelayed == true ? DelayedMatches(request.filter, on: plane.node) : nil
         let isBehind = request.settles && !plane.archive.awaitQueuedRows()
         let own = try plane.archive.report(plane.archiveCopier?.identity, isBehind: isBehind)
         let absent = plane.archiveCopier?.absent ?? []
@@ -38,7 +44,8 @@ struct ArchiveInventory {
             absent: absent.map { $0.limited(to: request.filter) },
             linked: Array((plane.cluster?.alive ?? [:]).keys), archives: Array(Set(names)),
             nearby: request.checksFiles == true
-                ? ([own] + absent).flatMap(\.files).filter { wider.mayMatch($0) && !request.filter.mayMatch($0) } : nil)
+                ? ([own] + absent).flatMap(\.files).filter { wider.mayMatch($0) && !request.filter.mayMatch($0) } : nil,
+            delayed: delayed)
     }.unredacted.with(peerTimeout: .seconds(10))
 
     let filter: ArchiveFilter
@@ -47,6 +54,8 @@ struct ArchiveInventory {
     /// Has the warnings and the damage that planning has found.
     private(set) var notes = ArchivePage()
     private(set) var coverage: SearchCoverage
+    /// What no archive's record can tell: that there is no archive, or that messages are delayed.
+    private(set) var unarchived: [CoverageGap] = []
     private let absent: [NodeReport]
     private let silent: [String]
     /// Milliseconds since 1970.
@@ -82,9 +91,22 @@ struct ArchiveInventory {
         }
         let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))
         if silent.isEmpty { try Self.check(filter.archive, among: known) }
+        if known.isEmpty, silent.isEmpty {
+            unarchived = [CoverageGap(.noArchive, since: nil, until: nil)]
+        } else if let gap = DelayedMatches.gap(of: parts.compactMap(\.delayed)) {
+            unarchived = [gap]
+        }
         for archive in known.sorted() where listsObjects && (filter.archive ?? archive) == archive {
             listObjects(of: archive, plane)
         }
+    }
+
+    /// - Throws: if no node has an archive, or files of one.
+    static func requireArchive(_ plane: ControlPlane, _ caller: Caller) throws {
+        guard plane.archive.sinks.isEmpty else { return }
+        let request = Request(filter: ArchiveFilter(), settles: false)
+        try ArchiveOperations.requireArchive(
+            in: ArchiveInventory(request, plane, caller, excluding: [], listsObjects: false).unarchived)
     }
 
     static func check(_ archive: String?, among known: Set<String>) throws(ControlError) {

@@ -54,9 +54,7 @@ package enum ArchiveTrial {
         let comparison = StatementComparison(
             try SQLOperations.compileValid(request.sql, plane.rules).offlineRule,
             previous: try request.id.map { try statement(of: $0, plane, caller).offlineRule })
-        guard try !plane.archive.sinks.isEmpty || hasFiles(plane, caller) else {
-            throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
-        }
+        try ArchiveInventory.requireArchive(plane, caller)
         var summary = Summary(changed: request.id == nil ? nil : 0)
         func evaluate(_ line: String) {
             if let outcome = comparison.run(line) { add(outcome, to: &summary) } else { summary.complete = false }
@@ -88,10 +86,6 @@ package enum ArchiveTrial {
         summary.missingNodes = missing
         return summary
     }.slow
-
-    private static func hasFiles(_ plane: ControlPlane, _ caller: Caller) throws(ControlError) -> Bool {
-        try plane.gather(ArchiveFiles.here, .init(copies: true), as: caller).values.contains { !$0.isEmpty }
-    }
 
     private static func statement(of id: String, _ plane: ControlPlane, _ caller: Caller) throws -> TriedRule {
         let id = try RuleOperations.show.body(plane, caller, Target(id: id)).id

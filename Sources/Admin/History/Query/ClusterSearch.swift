@@ -95,6 +95,7 @@ struct ClusterSearch {
         // Only a first page lists the files of the whole period.
         wanted.checksFiles =
             wanted.settles && listsObjects && (wanted.filter.series != .trace || wanted.filter.id == nil)
+        wanted.findsDelayed = wanted.settles
         var avoided: Set<QueryPlan.Source> = []
         var excluded: Set<String> = []
         for number in 1... {
@@ -120,7 +121,9 @@ struct ClusterSearch {
             }
             found.missing = Set(missing + attempt.failures.map(\.node)).sorted()
             found.gaps = plan.gaps
-            found.add(AnswerCoverage(inventory.coverage, whole ?? wanted.filter))
+            var coverage = AnswerCoverage(inventory.coverage, whole ?? wanted.filter)
+            coverage.add(inventory.unarchived)
+            found.add(coverage)
             return (attempt.value, found)
         }
         preconditionFailure("The last attempt returns.")

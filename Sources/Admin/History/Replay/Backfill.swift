@@ -128,7 +128,7 @@ final class Backfill {
         var reader = ReplayReader(filter, after: read.last ?? job.progress.after, job)
         while let page = try reader.next() {
             try job.checkStop()
-            if !isBeforePeriod { job.progress.add(notes: page.notes) }
+            if !isBeforePeriod { job.progress.add(problemsOf: page) }
             // The period's own pages tell whether anything was missed before the archives began.
             let isBeforeArchives = isBeforePeriod && until <= page.coverage.start ?? .min
             let holes = try (isBeforeArchives ? [] : page.holes) + (page.coverage.isKnown ? [] : timeBeforeArchive())
@@ -138,7 +138,7 @@ final class Backfill {
                 try stopAtGap(before: match.position.time)
                 let isInPeriod = !isBeforePeriod && match.position.time < saved.period.until
                 if isInPeriod {
-                    let handled = job.progress.handled + read.taken + read.skipped
+                    let handled = job.progress.record.handled + read.taken + read.skipped
                     guard handled < job.progress.request.limit ?? .max else { return match.position.time }
                     try waitForTurn(of: match)
                 }

@@ -34,8 +34,7 @@ final class JobTable: Sendable {
         return job
     }
 
-    func start(_ request: ReplayRequest, _ plane: ControlPlane) throws(ControlError) -> JobRecord {
-        let progress = try ReplayProgress(request, plane)
+    func start(_ progress: ReplayProgress, _ plane: ControlPlane) throws(ControlError) -> JobRecord {
         let job = ReplayJob(progress, store)
         try state.withLock { state throws(ControlError) in
             try run(job, from: progress, in: state, plane)

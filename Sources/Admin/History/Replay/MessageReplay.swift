@@ -20,11 +20,11 @@ struct MessageReplay {
         var reader = ReplayReader(job.progress.filter, after: job.progress.after, job)
         var pace = Pace(speed: request.speed, rate: request.rate)
         var count = 0
-        while case let left = (request.limit ?? .max) - job.progress.handled, left > 0,
+        while case let left = (request.limit ?? .max) - job.progress.record.handled, left > 0,
             let page = try reader.next(limit: min(left, ReplayReader.pageSize))
         {
             try job.checkStop()
-            job.progress.add(notes: page.notes)
+            job.progress.add(problemsOf: page)
             var rest = page.matches.prefix(left)
             while let first = rest.first {
                 if !job.isDryRun { try waitForTurn(of: first, number: count, &pace) }
@@ -65,7 +65,7 @@ struct MessageReplay {
         var progress = job.progress
         if outcome.handled > 0 {
             try progress.advance(to: batch[outcome.handled - 1].position)
-            progress.record.replayed += outcome.handled - outcome.refusals.count
+            for (id, result) in outcome.results { progress.record.count(result, of: id) }
             progress.record.skipped += outcome.refusals.count
             progress.record.redacted = (progress.record.redacted ?? 0) + outcome.redacted
             progress.add(notes: outcome.refusals)

@@ -66,6 +66,13 @@ package struct JobRecord: ControlMessage {
     package var replayed = 0
     /// Messages of which the target could make nothing.
     package var skipped = 0
+    /// Messages outside the FROM of a rule without state. Like the next two, they do not count as replayed.
+    package var unmatched: Int?
+    /// Messages of which that rule has selected no row.
+    package var filtered: Int?
+    package var failures: ReplayFailures?
+    /// Archived rows on which the query's `where` has failed. A row that two pages have read counts twice.
+    package var failedRows: Int?
     /// Messages that subscribers of the replayed topics have dropped meanwhile, because their queues were full.
     package var dropped: Int?
     /// Replayed messages from which the archive had removed something.
@@ -94,7 +101,11 @@ package enum ReplayOperations {
             ([$0.toTopic, $0.toAction, $0.toRule].compactMap { $0 } + ($0.dryRun == true ? ["dry run"] : [])).joined(
                 separator: " ")
         }
-    ) { plane, _, request in try plane.jobs.start(request, plane) }
+    ) { plane, caller, request in
+        let progress = try ReplayProgress(request, plane)
+        try ArchiveInventory.requireArchive(plane, caller)
+        return try plane.jobs.start(progress, plane)
+    }
 
     package static let show = ControlOperation<Target, JobRecord>.query("jobs.show") { plane, _, job in
         try plane.jobs.job(job.id).record

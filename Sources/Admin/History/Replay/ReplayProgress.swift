@@ -75,12 +75,14 @@ struct ReplayProgress: ControlMessage {
         return shown
     }
 
-    /// The messages that count towards the limit.
-    var handled: Int { record.replayed + record.skipped }
-
     mutating func advance(to position: ArchivePosition) throws(ControlError) {
         (after, record.reached, restarts) = (position, position.time, 0)
         record.cursor = try ArchiveQuery.Cursor(since: filter.since, until: filter.until, after: position).text()
+    }
+
+    mutating func add(problemsOf page: ReplayReader.Page) {
+        add(notes: page.notes)
+        if page.failedRows > 0 { record.failedRows = (record.failedRows ?? 0) + page.failedRows }
     }
 
     mutating func add(notes: [String]) {

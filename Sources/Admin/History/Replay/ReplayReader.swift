@@ -9,6 +9,8 @@ struct ReplayReader {
         var notes: [String]
         var holes: [BackfillPeriod.Hole]
         var coverage: AnswerCoverage
+        /// The rows on which the filter's SQL has failed.
+        var failedRows: Int
     }
 
     static let pageSize = 1000
@@ -51,7 +53,8 @@ struct ReplayReader {
         if !matches.isEmpty { hasRows = true }
         let warnings = found.coverage.adding(to: page.warnings, isEmpty: isAtEnd && !hasRows)
         return Page(
-            matches: matches, notes: gaps + warnings, holes: holes(in: found), coverage: found.coverage)
+            matches: matches, notes: gaps + warnings, holes: holes(in: found), coverage: found.coverage,
+            failedRows: page.statistics.failedRows)
     }
 
     /// Gives a redacted row the content that another archive has of the same event.

@@ -52,7 +52,9 @@ final class ReplayRun {
         let redacted = progress.record.redacted ?? 0
         let warning =
             "warning: \(redacted.counting("message was", "messages were")) redacted in the archive, so the removed parts are missing; --archive selects another archive"
-        return (failure, drops + (progress.record.backfill?.sentences ?? []) + (redacted > 0 ? [warning] : []))
+        let failed = progress.record.failures?.sentences(werePublished: progress.request.toTopic != nil) ?? []
+        let counts = (progress.record.backfill?.sentences ?? []) + failed
+        return (failure, drops + counts + (redacted > 0 ? [warning] : []))
     }
 
     /// - Returns: a sentence for each subscriber that has dropped messages.

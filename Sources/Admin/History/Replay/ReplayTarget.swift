@@ -15,6 +15,8 @@ struct ReplayTarget: Sendable {
         var handled: Int
         /// One reason for each of them that was skipped.
         var refusals: [String]
+        /// One for each of the others.
+        var results: [(id: String, outcome: ReplayOutcome)] = []
         /// Why the next message has failed. Some subscribers may have it, so it is not sent again unasked.
         var failure: String?
         /// How many of the sent messages are redacted.
@@ -108,16 +110,18 @@ struct ReplayTarget: Sendable {
     /// Returns when the rows are committed.
     func send(_ results: [ReplayedResult]) throws(ControlError) -> MessageReplayer.Receipt {
         guard case .actions(let id) = try destination() else { throw Self.invalid }
-        guard !MessageReplayer(node).lacksActions(of: id) else {
-            throw ControlError(
-                .rejected, "the actions of the rule \(id) are disabled, or one cannot run on \(node.name)")
-        }
+        try requireActions(of: id)
         do {
             return try MessageReplayer(node).replay(results, toActionsOf: id) {
                 let event = ArchivedEvent()
                 return { line, arena in (try? event.read(line, in: arena)).map { (event, event.text(of: .id)) } }
             }
         } catch { throw Self.error(error) }
+    }
+
+    private func requireActions(of id: String) throws(ControlError) {
+        guard MessageReplayer(node).lacksActions(of: id) else { return }
+        throw ControlError(.rejected, "the actions of the rule \(id) are disabled, or one cannot run on \(node.name)")
     }
 
     private static func error(_ failure: MessageReplayer.Failure) -> ControlError {
@@ -152,17 +156,25 @@ struct ReplayTarget: Sendable {
             let room = try pacer.room(for: messages.map { ($0.draft.topic, $0.draft.payload.count) })
             messages = Array(messages.prefix(room))
         }
-        var outcome = try deliver(messages, refusals, as: replay)
+        guard !messages.isEmpty else { return Outcome(handled: refusals.count, refusals: refusals) }
+        var outcome = try replay.map { try deliver(messages, as: $0) } ?? forecast(messages, rows)
         outcome.redacted = redacted.prefix(outcome.handled).count { $0 }
         return outcome
     }
 
-    private func deliver(_ messages: [MessageReplayer.Original], _ refusals: [String], as replay: UInt64?) throws
-        -> Outcome
-    {
-        guard let replay, !messages.isEmpty else {
-            return Outcome(handled: messages.count + refusals.count, refusals: refusals)
+    /// - Parameter rows: they begin with those of the messages.
+    private func forecast(_ messages: [MessageReplayer.Original], _ rows: [String]) -> Outcome {
+        var forecast: ReplayForecast?
+        if case .rule(let id) = kind, let rule = rules.definitions.rule(id) {
+            forecast = ReplayForecast(
+                rule.compiled, id: id, in: MessageReplayer(node).makeContext(), now: node.runtime.read().wall)
         }
+        let results = zip(messages, rows).map { (id: $0.id, outcome: forecast?.outcome(of: $1) ?? .taken) }
+        return Outcome(handled: messages.count, refusals: [], results: results)
+    }
+
+    private func deliver(_ messages: [MessageReplayer.Original], as replay: UInt64) throws -> Outcome {
+        if case .rule(let id) = kind { try requireActions(of: id) }
         var (outcome, accepted) = (Outcome(handled: messages.count, refusals: []), messages)
         if case .topic = kind {
             (outcome.handled, accepted) = (0, [])
@@ -179,9 +191,19 @@ struct ReplayTarget: Sendable {
                 outcome.handled += 1
             }
         }
+        outcome.results = accepted.map { ($0.id, .taken) }
         guard let destination = try destination() else { return outcome }
-        do { outcome.sinks = try MessageReplayer(node).replay(accepted, to: destination, replay: replay).sinks } catch {
+        let receipt: MessageReplayer.Receipt
+        do { receipt = try MessageReplayer(node).replay(accepted, to: destination, replay: replay) } catch {
             throw Self.error(error)
+        }
+        outcome.sinks = receipt.sinks
+        for (index, result) in receipt.outcomes.enumerated() {
+            switch (kind, result) {
+            // A topic's subscribers have got the message, whether or not a rule has taken it.
+            case (.topic, .unmatched), (.topic, .filtered): break
+            default: outcome.results[index].outcome = result
+            }
         }
         return outcome
     }
