@@ -459,6 +459,9 @@ interface Job {
   state: string;
   replayed: number;
   skipped: number;
+  unmatched?: number;
+  filtered?: number;
+  failures?: { count: number };
   dropped?: number;
   redacted?: number;
   error?: string;

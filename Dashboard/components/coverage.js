@@ -53,6 +53,10 @@ function causeText({ cause, message, archive = "", event = "", topic = "", recor
       return t("Rows of the archive {archive} are in another bucket or prefix, which was not searched.", values);
     case "bucket_not_searched":
       return t("Rows of the archive {archive} are only in object storage, which was not searched.", values);
+    case "no_archive":
+      return t("There is no archive, so nothing was recorded.");
+    case "delayed":
+      return t("Delayed messages that are waiting, and are archived when they are due: {count}.", values);
     default:
       return message;
   }

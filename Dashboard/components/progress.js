@@ -46,8 +46,9 @@ const MAX_EXPORTED_ROWS = 100000;
  * Saves the pages of a list as JSON Lines.
  * @param {string} fileName
  * @param {(cursor: string | undefined, signal: AbortSignal) => Promise<Listing<unknown>>} loadPage
+ * @param {() => Child} [remarks] says what the pages lack
  */
-export function exportRows(fileName, loadPage) {
+export function exportRows(fileName, loadPage, remarks) {
   return withProgress(t("Export as JSONL"), null, async (report, signal) => {
     const parts = [];
     const missing = new Set();
@@ -67,7 +68,7 @@ export function exportRows(fileName, loadPage) {
     return [
       notice("good", t("Exported {n} row.|Exported {n} rows.", { n: count })),
       cursor && notice("warning", t("There are more. Narrow the search, or export with the command line.")),
-      nodes && notice("warning", t("{nodes} did not answer, so this is incomplete.", { nodes })),
+      remarks ? remarks() : nodes && notice("warning", t("{nodes} did not answer, so this is incomplete.", { nodes })),
     ];
   });
 }

@@ -109,6 +109,7 @@ export function reason(code) {
       clean_start: t("the client connected with a clean start"),
       session_replaced: t("a newer session replaced this one"),
       node_stopped: t("the node stopped"),
+      refused: t("the subscriber answered with a failure code"),
       receive_maximum_exceeded: t("too many open QoS 2 messages"),
       topic_refused: t("the topic was refused"),
       delayed_full: t("too many delayed messages"),

@@ -6,7 +6,13 @@ import { t } from "../core/i18n.js";
 import { setQuery } from "../core/router.js";
 import { onStatus, status } from "../core/status.js";
 import { latestOnly, sleep } from "../core/tasks.js";
-import { archiveTabs, createArchivePrompt, searchArchive, searchWarnings } from "../components/archive.js";
+import {
+  archiveTabs,
+  createArchivePrompt,
+  searchArchive,
+  searchWarnings,
+  withEarlierProblems,
+} from "../components/archive.js";
 import { button } from "../components/form.js";
 import { card, pageHeader } from "../components/layout.js";
 import { exportRows } from "../components/progress.js";
@@ -19,6 +25,21 @@ import { messageTable } from "./messages/rows.js";
 
 const ROWS_PER_SEARCH = 100;
 const MAX_ROWS = 1000;
+
+/** @param {URLSearchParams} query */
+function exportMessages(query) {
+  /** @type {ArchivePage["meta"] | undefined} */
+  let meta;
+  return exportRows(
+    "messages.jsonl",
+    async (cursor, signal) => {
+      const found = await post("archive/query", { ...archiveQuery(query), distinct: true, limit: 1000, cursor }, signal);
+      meta = withEarlierProblems(found.meta, meta);
+      return found;
+    },
+    () => meta && searchWarnings(meta),
+  );
+}
 
 /**
  * The rows and the line above them.
@@ -156,10 +177,7 @@ function searchScreen(page) {
     },
     { class: "switch", role: "switch", "aria-checked": String(page.query.has("live")) },
   );
-  const exportAll = () =>
-    exportRows("messages.jsonl", (cursor, signal) =>
-      post("archive/query", { ...archiveQuery(page.query), distinct: true, limit: 1000, cursor }, signal),
-    );
+  const exportAll = () => exportMessages(page.query);
   const replay = () => {
     if (page.query.has("live")) throw new Error(t("A replay takes a time range. Switch Live off first."));
     confirmArchiveReplay(archiveQuery(page.query));

@@ -80,6 +80,8 @@ export default {
   Default: "默认",
   Degraded: "部分异常",
   Delayed: "已延迟",
+  "Delayed messages that are waiting, and are archived when they are due: {count}.":
+    "仍在等待的延迟消息：{count} 条，到期后才会归档。",
   Delete: "删除",
   "Delete {name}": "删除 {name}",
   "deleted by an operator": "被管理员删除",
@@ -353,11 +355,13 @@ export default {
   "the session's node was removed": "会话所在节点已被移除",
   "the session's queue was full": "会话的消息队列已满",
   "The state of the cluster is unknown": "集群状态未知",
+  "the subscriber answered with a failure code": "订阅者以失败原因码应答",
   "the subscription has the No Local option": "订阅设置了 No Local 选项",
   "the topic was refused": "主题被拒绝",
   Theme: "外观",
   "There are more. Narrow the search, or export with the command line.":
     "还有更多数据。请缩小查询范围，或使用命令行导出。",
+  "There is no archive, so nothing was recorded.": "没有归档，因此未记录任何内容。",
   "This node is standalone. First give it node.cookie and a cluster section, and restart it.":
     "此节点为单机模式。请先为它配置 node.cookie 和 cluster，然后重启。",
   "This page cannot be shown": "无法显示此页面",

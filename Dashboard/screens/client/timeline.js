@@ -7,6 +7,7 @@ import { href, setQuery } from "../../core/router.js";
 import { status } from "../../core/status.js";
 import { eventOf, reason } from "../../core/vocabulary.js";
 import { createArchivePrompt, searchArchive, searchWarnings } from "../../components/archive.js";
+import { coverageNotices } from "../../components/coverage.js";
 import { choice } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { messageLink, timeLabel, topicLink } from "../../components/links.js";
@@ -142,6 +143,7 @@ export function clientTimeline(page) {
       const [eventsCut, messagesCut] = [cut(session), cut(messages)];
       return [
         searchWarnings(session.meta),
+        coverageNotices(messages.meta.coverage?.filter(({ cause }) => cause === "delayed")),
         rows.length
           ? h(
               "ol",

@@ -10,6 +10,14 @@ import { withProgress } from "../../components/progress.js";
 import { messageOf, notice } from "../../components/states.js";
 
 /**
+ * The messages that count towards a job's limit.
+ * @param {Job} job
+ */
+function handled({ replayed, skipped, unmatched = 0, filtered = 0, failures }) {
+  return replayed + skipped + unmatched + filtered + (failures?.count ?? 0);
+}
+
+/**
  * Follows a job to its end. Aborting the signal cancels it.
  * @param {Job} job
  * @param {(done: number) => void} report
@@ -21,15 +29,18 @@ async function follow(job, report, signal) {
     if (signal.aborted) await request("DELETE", path);
     await sleep(250, new AbortController().signal);
     job = await get(path);
-    report(job.replayed);
+    report(handled(job));
   }
   return job;
 }
 
 /** @param {Job} job */
-function remarks({ notes, redacted = 0 }) {
+function remarks({ notes, redacted = 0, unmatched, filtered, failures }) {
   const others = notes.filter((note) => !/^warning: \d+ messages? \w+ redacted/.test(note));
   return [
+    failures && notice("bad", t("Messages that fail: {n}.", { n: failures.count })),
+    !!unmatched && notice("neutral", t("Messages outside the rule's FROM: {n}.", { n: unmatched })),
+    !!filtered && notice("neutral", t("Messages that the rule filters out: {n}.", { n: filtered })),
     redacted > 0 &&
       notice("warning", t("Parts of {n} of them were removed when they were archived.", { n: redacted })),
     others.length > 0 && notice("warning", h("ul", {}, ...others.map((note) => h("li", {}, note)))),
@@ -46,7 +57,7 @@ function showJob(start, total) {
     const job = await follow(await start(), report, signal);
     const { replayed, skipped, dropped = 0, backfill } = job;
     return [
-      notice(job.state === "done" ? "good" : "neutral", [
+      notice(job.state === "done" && !job.failures ? "good" : "neutral", [
         t("Replayed {n} message.|Replayed {n} messages.", { n: replayed }),
         backfill && ` ${t("Sent {n} result.|Sent {n} results.", { n: backfill.results })}`,
       ]),
@@ -64,7 +75,8 @@ function showJob(start, total) {
  * @param {Job} dryRun
  */
 function confirmCount(replay, dryRun) {
-  const { replayed: total, backfill } = dryRun;
+  const { replayed, backfill } = dryRun;
+  const total = backfill ? replayed : handled(dryRun);
   // A limit would end a stateful rule's period early.
   const start = () => post("archive/replay", backfill ? replay : { ...replay, limit: total });
   confirm({
@@ -72,7 +84,7 @@ function confirmCount(replay, dryRun) {
     verb: t("Replay"),
     action: () => void showJob(start, total),
     content: [
-      h("p", {}, t("{n} message will be replayed.|{n} messages will be replayed.", { n: total })),
+      h("p", {}, t("{n} message will be replayed.|{n} messages will be replayed.", { n: replayed })),
       backfill &&
         h(
           "p",
@@ -151,7 +163,7 @@ export function confirmArchiveReplay({ events = [], ...filter }) {
       const dryRun = await follow(await post("archive/replay", { ...replay, dry_run: true }), () => {}, dialog.signal);
       if (dialog.signal.aborted) return;
       if (dryRun.state === "failed") throw new Error(dryRun.error);
-      if (!dryRun.replayed && !dryRun.backfill?.results) {
+      if (handled(dryRun) === dryRun.skipped && !dryRun.backfill?.results) {
         throw new Error([t("No archived message matches"), ...dryRun.notes].join("\n"));
       }
       confirmCount({ ...replay, rate: Number(rate.value) }, dryRun);

@@ -95,7 +95,8 @@ extension EventDeclaration {
                 EventColumn("reason", .word, "Why."),
                 EventColumn(
                     "puback_code", .integer, optional: true,
-                    "With the reason `refused`, the failure code in the subscriber's PUBACK or PUBREC; absent otherwise."),
+                    "With the reason `refused`, the failure code in the subscriber's PUBACK or PUBREC; absent otherwise."
+                ),
             ]),
         EventDeclaration(
             .schemaValidationFailed, ["$events/schema_validation_failed", "$events/schema_validation/failed"],

@@ -26,11 +26,13 @@ struct ArchiveReplays: NodeCommand {
             [
                 job.id, job.node, job.startedAt.map(Text.time) ?? "", (job.target ?? "").escaped,
                 job.state.rawValue + (job.dryRun ? " (dry run)" : ""), "\(job.replayed)",
-                "\(job.failures?.count ?? job.backfill?.failed ?? 0)", job.backfill.map { "\($0.results)" } ?? "", job.reached.map(Text.time) ?? "",
+                "\(job.failures?.count ?? job.backfill?.failed ?? 0)", job.backfill.map { "\($0.results)" } ?? "",
+                job.reached.map(Text.time) ?? "",
             ]
         }
         let problems = jobs.compactMap { job in job.error.map { "\(job.id): \($0.prefix { $0 != "\n" })" } }
-        return Text.table([["ID", "Node", "Started", "Target", "State", "Messages", "Failed", "Results", "Reached"]] + rows)
+        return Text.table(
+            [["ID", "Node", "Started", "Target", "State", "Messages", "Failed", "Results", "Reached"]] + rows)
             + problems.lines(\.escaped)
             + (jobs.contains { $0.resumable == true } ? "To resume one: sluice archive replay --resume ID\n" : "")
     }

@@ -108,7 +108,9 @@ struct ArchiveTry {
                 && name.contains(#/\.(jsonl|ndjson)(\.gz|\.zst)?$/#)
         }
         let found = others.sorted().map { "\(path)/\($0)" } + managed.map(\.path)
-        guard !found.isEmpty else { throw ControlError(.notFound, "\(path) has no archive and no .jsonl files\n\(Self.howToRecord)") }
+        guard !found.isEmpty else {
+            throw ControlError(.notFound, "\(path) has no archive and no .jsonl files\n\(Self.howToRecord)")
+        }
         return found
     }
 
