@@ -21,7 +21,9 @@ struct RecordTemplates: Sendable {
         self.password = password
     }
 
-    var mask: SecretMask { lazyMask.value { SecretMask(secrets.maskedValues + [password?.revealed ?? ""]) } }
+    var mask: SecretMask {
+        lazyMask.value { SecretMask(encodingsOf: secrets.maskedValues + [password?.revealed ?? ""]) }
+    }
 
     /// - Parameters:
     ///   - isOptional: whether the key has a fallback for a missing value, whatever the policy.

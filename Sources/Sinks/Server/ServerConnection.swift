@@ -68,6 +68,22 @@ struct ServerError: Error, Sendable {
     /// Whether it is for ``Transfer/reject(_:_:)``.
     var concernsOneRow: Bool { if case .obstructed = verdict { true } else { isRefusal } }
 
+    func masked(by mask: SecretMask) -> ServerError {
+        var error = self
+        error.message = mask.masking(message)
+        error.verdict =
+            switch verdict {
+            case .delivered: .delivered
+            case .retryable(let reason, let after, let fault):
+                .retryable(reason: mask.masking(reason), after: after, fault: fault)
+            case .paused(let reason, let after, let fault):
+                .paused(reason: mask.masking(reason), after: after, fault: fault)
+            case .obstructed(let reason): .obstructed(reason: mask.masking(reason))
+            case .permanent(let reason): .permanent(reason: mask.masking(reason))
+            }
+        return error
+    }
+
     static func noConnection(_ reason: String) -> ServerError {
         ServerError(verdict: .retryable(reason: reason, fault: .noConnection))
     }
@@ -86,11 +102,14 @@ final class Transfer: @unchecked Sendable {
     private(set) var remarks: [Int: RowRemark] = [:]
     /// Of the rows as they are stored, which is about what is sent.
     private(set) lazy var bytes = rows.reduce(0) { $0 + $1.requestLength }
+    private let mask: SecretMask
     private let completion: (Transfer, ServerError?) -> Void
 
-    init(_ rows: [RowFrame], isTrial: Bool = false, completion: @escaping (Transfer, ServerError?) -> Void) {
+    /// - Parameter mask: for its errors, since servers quote user names, databases and commands.
+    init(_ rows: [RowFrame], isTrial: Bool, mask: SecretMask, completion: @escaping (Transfer, ServerError?) -> Void) {
         self.rows = rows
         self.isTrial = isTrial
+        self.mask = mask
         self.completion = completion
         isConfirmed = Array(repeating: false, count: rows.count)
     }
@@ -105,10 +124,10 @@ final class Transfer: @unchecked Sendable {
 
     func hasResult(_ row: Int) -> Bool { isConfirmed[row] || errors[row] != nil }
 
-    func reject(_ row: Int, _ error: ServerError) { errors[row] = error }
+    func reject(_ row: Int, _ error: ServerError) { errors[row] = error.masked(by: mask) }
 
     /// On the sink's thread.
     /// - Parameter error: for the rows that are neither confirmed nor rejected. If it is `permanent`, one of them is at
     ///   fault. Without one they are sent again at once, so some row must have a result.
-    func end(_ error: ServerError? = nil) { completion(self, error) }
+    func end(_ error: ServerError? = nil) { completion(self, error?.masked(by: mask)) }
 }

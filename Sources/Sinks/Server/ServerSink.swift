@@ -20,6 +20,7 @@ final class ServerSink: Sink {
     private let connection: any ServerConnection
     private let recorder: AttemptRecorder
     private let timeouts: Timeouts
+    private let errorMask: SecretMask
     /// The first one is running. Besides the worker's one write, there are only tests and a probe.
     private var jobs = Deque<Job>()
     private var running: (transfer: Transfer, startedAt: Int64, deadline: TransferDeadline)?
@@ -28,12 +29,13 @@ final class ServerSink: Sink {
 
     init(
         _ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts,
-        _ settings: WorkerSettings
+        _ settings: WorkerSettings, errorMask: SecretMask
     ) {
         history = ServerHistory(settings, timeout: timeouts.answer)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts
+        self.errorMask = errorMask
     }
 
     var maxInflight: Int { 1 }
@@ -85,9 +87,8 @@ final class ServerSink: Sink {
         {
             let next: (rows: [RowFrame], isWitness: Bool) =
                 if case .write(let attempt) = job { attempt.nextRows(now) } else { ([], false) }
-            let transfer = Transfer(next.rows, isTrial: next.isWitness && connection.canRollBack) { [unowned self] in
-                finish($0, $1)
-            }
+            let isTrial = next.isWitness && connection.canRollBack
+            let transfer = Transfer(next.rows, isTrial: isTrial, mask: errorMask) { [unowned self] in finish($0, $1) }
             running = (transfer, now, TransferDeadline(connection.status, timeouts, now: now))
             history.limits.noteStart(rows: next.rows.count, now)
             connection.start(transfer)

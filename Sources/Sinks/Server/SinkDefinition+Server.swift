@@ -45,9 +45,12 @@ extension SinkDefinition {
         let timeouts = ServerSink.Timeouts(
             connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
             answer: limits[DeliveryFields.Timeout.total])
+        let secrets = action.secrets
         self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
             ServerSink(
-                try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings)
+                try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings,
+                // Not the variables, which often name a server or a database that its errors have to show.
+                errorMask: SecretMask(encodingsOf: secrets.storedValues))
         }
         self.thread = thread
         responseClasses = AttemptRecorder.responseClasses

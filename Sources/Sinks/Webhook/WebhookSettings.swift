@@ -124,7 +124,7 @@ package struct WebhookSettings: Sendable {
         (envelope?.byteCount ?? 0) + (signer?.scheme == .feishu ? WebhookSigner.maxBodyBytes : 0)
     }
 
-    /// The values that must not be shown, in the forms in which a receiver may echo them.
+    /// The values that must not be shown, with the parts of them that a receiver may echo.
     var secrets: [String] {
         var secrets = interpolatedSecrets?.maskedValues ?? []
         // A URL is taken apart, and its origin is normalised.
@@ -148,11 +148,7 @@ package struct WebhookSettings: Sendable {
             let pair = [oauth.clientID, oauth.clientSecret.revealed].map(PercentEncoding.encode(_:))
             secrets += [oauth.clientSecret.revealed, Base64.encode(Array(pair.joined(separator: ":").utf8))]
         }
-        let escaped = secrets.map {
-            $0.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
-        }
-        return secrets + escaped + secrets.map(PercentEncoding.encode(_:))
-            + secrets.map { $0.replacing("/", with: "\\/") }
+        return secrets
     }
 
     /// What depends on the node.

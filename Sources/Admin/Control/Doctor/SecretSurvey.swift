@@ -6,7 +6,7 @@ import RuleFiles
 /// The files that hold a node's secrets.
 struct SecretSurvey {
     private static let inDataDirectory = [
-        "cookie", "mesh.pem", "users.json", "accounts.json", "chains.json", "applied-rules",
+        "cookie", "mesh.pem", "users.json", "accounts.json", "chains.json", "secrets.json", "applied-rules",
     ]
 
     var paths: [String]

@@ -46,6 +46,9 @@ package final class SecretValues: Sendable {
 
     func add(stored value: String) { values.withLock { _ = $0.stored.insert(value) } }
 
+    /// The values of `${secret:…}`.
+    package var storedValues: [String] { values.withLock { Array($0.stored) } }
+
     /// The values to hide in requests and responses: stored secrets, and others that are too long to be ordinary words.
     package var maskedValues: [String] { values.withLock { Array($0.long.union($0.stored)) } }
 
