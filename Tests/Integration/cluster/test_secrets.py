@@ -1,12 +1,15 @@
 """${secret:NAME}: every node gets the value, it can be replaced under a backlog, and nothing shows it."""
 
 import json
-import subprocess
+import shutil
 import tarfile
 
 from support.api import serve
 from support.broker import run_sluice
-from support.cluster import KEEPING, alarms, join, rule_ids, status, wait_for_nodes
+from support.cluster import KEEPING, alarms, join, name, rule_ids, status, wait_for_nodes
+from support.processes import PASSWORD
+from support.redis_server import Redis
+from support.stored_secrets import set_secret
 from support.waiting import wait_for
 
 OLD, NEW = "MARKERold0123456789", "MARKERnew0123456789"
@@ -29,14 +32,6 @@ rules:
       - input: {topic: t, payload: x}
         expect: {matched: true}
 """
-
-
-def set_secret(node, name, value, *more, code=0):
-    command = [node.program, "ctl", "--config", str(node.config), "secrets", "set", name, *more]
-    result = subprocess.run(command, input=value, text=True, capture_output=True, env=node.environment, timeout=60)
-    assert result.returncode == code, result.stdout + result.stderr
-    assert "MARKER" not in result.stdout + result.stderr
-    return result.stdout + result.stderr
 
 
 def delivered(receiver):
@@ -71,7 +66,8 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     run_sluice("rules", "test", str(node.rules_folder))
     assert "sluice ctl secrets set URL" in node.output and "rules_not_loaded" in alarms(node)
 
-    assert "standard input" in set_secret(node, "TOKEN", "", OLD, code=2)
+    misplaced = set_secret(node, "TOKEN", "", OLD, code=2)
+    assert "standard input" in misplaced and OLD not in misplaced
     assert "no value" in set_secret(node, "TOKEN", "\n", code=2)
     assert "longer than" in set_secret(node, "TOKEN", "密" * 9000, code=1)
     assert "secrets set URL" in set_secret(node, "TOKEN", OLD + "\n")
@@ -125,6 +121,27 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     assert (node.data / "secrets.json").stat().st_mode & 0o077 == 0
 
 
+def test_the_errors_of_a_server_hide_secrets(sluice, closing):
+    server = closing(Redis()).start()
+    rules = f"""
+version: 1
+rules:
+  crm:
+    sql: SELECT payload FROM "t"
+    actions:
+      - redis:
+          server: 127.0.0.1:{server.port}
+          password: "${{secret:PASSWORD}}"
+          command_template: [EVAL, "return redis.error_reply('ERR no ' .. ARGV[1])", 0, "${{secret:TOKEN}}"]
+"""
+    node = serve(sluice, config=KEEPING, rules={"crm.yaml": rules})
+    set_secret(node, "PASSWORD", PASSWORD)
+    set_secret(node, "TOKEN", OLD)
+    node.api.publish("t", "x", qos=1)
+    wait_for(lambda: "ERR no" in node.ctl("actions", "requests", "crm", "--json").stdout)
+    assert [text for text in everything_shown(node) if "MARKER" in text] == []
+
+
 def test_secrets_belong_to_the_cluster(cluster, faulty_receiver):
     wanted = [OLD]
     receiver = faulty_receiver(lambda request, _: None if request.headers["X-Tenant"] == wanted[0] else 503)
@@ -160,6 +177,37 @@ def test_secrets_belong_to_the_cluster(cluster, faulty_receiver):
     second.api.publish("t", "alone", qos=1)
     wait_for(lambda: ("alone", f"Bearer {NEW}") in delivered(receiver))
     assert [node for node in nodes if "MARKER" in node.output] == []
+
+
+def test_a_lone_node_brings_its_secrets_into_a_cluster_and_its_backup(sluice, cluster, faulty_receiver):
+    receiver = faulty_receiver()
+
+    def sends(node, payload):
+        node.api.publish("t", payload, qos=1)
+        wait_for(lambda: (payload, f"Bearer {OLD}") in delivered(receiver), 20, lambda: node.output)
+
+    def restored(saved, start):
+        saved.terminate()
+        node = start()
+        node.terminate()
+        shutil.rmtree(node.data)
+        shutil.copytree(saved.data, node.data, ignore=shutil.ignore_patterns("reserve", "sluice.sock"))
+        return node
+
+    lone = serve(sluice, rules={"crm.yaml": RULES})
+    set_secret(lone, "URL", receiver.url)
+    set_secret(lone, "TOKEN", OLD)
+    first = restored(lone, lambda: serve(cluster, "n1", config=KEEPING, rules={"crm.yaml": RULES})).start()
+    second = serve(cluster, "n2", config=KEEPING, rules={"crm.yaml": RULES})
+    join(second, first)
+    wait_for_nodes([first, second], 2)
+    sends(second, "joined")
+    wait_for(lambda: "rules_not_loaded" not in alarms(second))
+
+    first.kill()
+    survivor = restored(second, lambda: serve(cluster, "n2", config=KEEPING))
+    survivor.ctl("cluster", "recover", "--keep", name(survivor))
+    sends(survivor.start(), "recovered")
 
 
 def test_a_cluster_below_level_9_takes_neither_secrets_nor_their_references(cluster):

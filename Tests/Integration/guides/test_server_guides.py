@@ -8,7 +8,7 @@ import subprocess
 
 import yaml
 
-from support.broker import ROOT, clean_environment, run_sluice
+from support.broker import ROOT, run_sluice
 from support.certificates import server_context
 from support.influxdb import InfluxDB
 from support.kafka_gate import KafkaGate
@@ -18,6 +18,7 @@ from support.mysql import MariaDB
 from support.postgres import Postgres
 from support.redis_server import Redis
 from support.servers import letters, wait_for_counters
+from support.stored_secrets import set_secret
 from support.waiting import wait_for
 
 RETAIN_AS_PUBLISHED = 8
@@ -50,7 +51,8 @@ def database_example(heading, server, number=0):
 def store_first_rows(sluice, heading, server):
     for statement in blocks("databases", "sql", heading):
         server.sql(statement)
-    broker = sluice(rules={"readings.yaml": database_example(heading, server)}, env=server.environment)
+    broker = sluice(rules={"readings.yaml": database_example(heading, server)})
+    set_secret(broker, "DATABASE_PASSWORD", server.environment["DATABASE_PASSWORD"])
     assert re.search(r"[12] passed, 0 failed", run(blocks("databases", "sh")[0], broker)[0])
     return broker
 
@@ -84,7 +86,8 @@ def test_redis(sluice, closing):
     reader = closing(server.client())
     assert reader.hget("device:oven", "temp") == b"warm"
 
-    broker = sluice(rules={"history.yaml": database_example("## Redis", server, 1)}, env=server.environment)
+    broker = sluice(rules={"history.yaml": database_example("## Redis", server, 1)})
+    set_secret(broker, "DATABASE_PASSWORD", server.environment["DATABASE_PASSWORD"])
     run(blocks("databases", "sh")[0].splitlines()[1], broker)
     wait_for_counters(broker, "history", success=1)
     # The same delivery, as after a crash.
@@ -111,8 +114,9 @@ def test_kafka(sluice, closing, certificates):
     rules, security = blocks("kafka", "yaml")
     security = security.replace("certs/kafka-ca.pem", str(certificates / "ca.pem"))
     for count, (address, more) in enumerate([(server.hosts, ""), (f"127.0.0.1:{gate.port}", security)], 1):
-        text = rules.replace("127.0.0.1:9092", address) + more + "test_defaults: {env: {KAFKA_PASSWORD: unused}}\n"
-        broker = sluice(rules={"r.yaml": text}, env={"KAFKA_PASSWORD": "kafka-password"})
+        text = rules.replace("127.0.0.1:9092", address) + more
+        broker = sluice(rules={"r.yaml": text})
+        set_secret(broker, "KAFKA_PASSWORD", "kafka-password")
         assert "1 passed" in run(blocks("kafka", "sh")[0], broker)[0]
         wait_for_counters(broker, "telemetry", success=1)
         records = [(record.key, json.loads(record.value)) for record in server.records("telemetry")]
@@ -129,7 +133,8 @@ def bridge_example(number, central):
 
 def test_mqtt_bridge(sluice, client, closing):
     central = closing(Mosquitto(users={"site1": "site-password", "operator": "x"})).start()
-    broker = sluice(rules=bridge_example(0, central), env={"CENTRAL_PASSWORD": "site-password"})
+    broker = sluice(rules=bridge_example(0, central))
+    set_secret(broker, "CENTRAL_PASSWORD", "site-password")
     operator = client(central, version=5, username="operator", password="x")
     device = client(broker, version=5)
     operator.subscribe("site1/plant/#", "site1/status", qos=2, options=RETAIN_AS_PUBLISHED)
@@ -178,7 +183,6 @@ def test_the_settings_for_aws_and_azure_load(tmp_path, certificates):
         shutil.copy(certificates / f"client.{suffix}", tmp_path / f"certs/site1.{suffix}")
     aws, azure = blocks("mqtt-bridge", "yaml")[2:]
     websocket = azure.replace("mqtts://example.azure-devices.net", "wss://example.azure-devices.net/$iothub/websocket")
-    environment = clean_environment(AZURE_SAS_TOKEN="SharedAccessSignature sr=unused")
     for text in (aws, azure, websocket):
         (tmp_path / "r.yaml").write_text(text)
-        run_sluice("rules", "check", "--strict", "r.yaml", cwd=tmp_path, env=environment)
+        run_sluice("rules", "check", "--strict", "r.yaml", cwd=tmp_path)

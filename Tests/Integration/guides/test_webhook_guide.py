@@ -5,10 +5,10 @@ import gzip
 import hmac
 import json
 import re
-import subprocess
 
 from support.broker import ROOT
 from support.http_receiver import FlaskReceiver
+from support.stored_secrets import set_secret
 from support.waiting import wait_for
 
 SECRET = "whsec_" + base64.b64encode(bytes(range(32))).decode()
@@ -30,8 +30,7 @@ def test_the_receiver_verifies_rows_that_waited_for_it(sluice, client, flask_rec
     module = {"__name__": "receiver"}
     exec(block("Receive, verify and deduplicate", "python"), module)
     broker = sluice(rules={"orders.yaml": block("Send signed rows", "yaml")}, env={"SHOP_URL": flask_receiver.url})
-    command = [broker.program, "ctl", "--config", str(broker.config), "secrets", "set", "WEBHOOK_SECRET"]
-    subprocess.run(command, input=SECRET + "\n", text=True, env=broker.environment, timeout=60, check=True)
+    set_secret(broker, "WEBHOOK_SECRET", SECRET + "\n")
     client(broker, "c1").publish_all(
         "shop/orders", [json.dumps({"item": item}).encode() for item in ("茶", "", "rice")], 1
     )
