@@ -106,7 +106,7 @@ package enum ControlOperations {
         SessionLogOperations.all, ChainOperations.all,
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
         ForgetKeyOperations.all, PayloadOperations.all, DoctorOperations.all,
-        LoginCheck.all, DelayedOperations.all, RetainedPreviews.all,
+        LoginCheck.all, DelayedOperations.all, RetainedPreviews.all, SecretOperations.all,
     ].flatMap { $0 }
 }
 

@@ -42,10 +42,11 @@ def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates
     files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
     strict = {"cacertfile": str(certificates / "ca.pem"), "verify": "verify_peer", "fail_if_no_peer_cert": True,
               "versions": ["tlsv1.3"]}
+    origins = {"check_origin_enable": True, "check_origins": ["https://app.example"]}
     node = serve(sluice, config={"log": {"level": "warning"}, "listeners": {
         "ssl": {"default": {"bind": f"127.0.0.1:{tls}", "ssl_options": files | strict},
                 "slow": {"bind": f"127.0.0.1:{slow}", "ssl_options": files | {"handshake_timeout": "100ms"}}},
-        "ws": {"default": {"bind": f"127.0.0.1:{ws}", "websocket": {"check_origins": ["https://app.example"]}}},
+        "ws": {"default": {"bind": f"127.0.0.1:{ws}", "websocket": origins}},
         "tcp": {"proxied": {"bind": f"127.0.0.1:{proxied}", "proxy_protocol": True}}}})
     before = set(alarms(node))
     shake_hands(tls, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
@@ -58,8 +59,8 @@ def test_refused_connections_have_causes_and_raise_no_alarm(sluice, certificates
         for port in (tls, ws, proxied):
             socket.create_connection(("127.0.0.1", port), 10).close()
     send(slow, b"")
-    for data in (request("/\u202ewrong?token=canary"), request(protocol="chat"), request(Origin="https://other.example"),
-                 b"GET / HTTP/1.1\r\n\r\n"):
+    for data in (request("/wrong?token=canary"), request(protocol="\u202echat"),
+                 request(Origin="https://other.example"), b"GET / HTTP/1.1\r\n\r\n"):
         answer(ws, data)[2].close()
     send(proxied, b"PROXY nonsense\r\n")
 
@@ -84,7 +85,7 @@ def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, cli
     sources = [{"type": "built_in_database"}, {"type": "file", "rules": rules}]
     authorization = {"no_match": "deny", "sources": sources}
     node = serve(sluice, config={"authentication": [BUILT_IN], "authorization": authorization})
-    node.api.post("authentication/password_based:built_in_database/users", {"user_id": "meter", "password": "s3cret"})
+    node.ctl("users", "add", "meter", "s3cret")
 
     def device(name, **options):
         return client(node, name, username="meter", password="s3cret", **options)
