@@ -132,8 +132,8 @@ package final class ActiveRules: Sendable {
             Result { () throws(SinkFailure) in
                 var changes = Changes()
                 if loaded.definition.rules.contains(where: { $0.state != nil }) { try host.activator.prepareState() }
-                let plan = plan(loaded, generation, reusing: state.plan)
-                let sinks = try prepare(plan, &state.prepared, mayFail, &changes.failures)
+                var plan = plan(loaded, generation, reusing: state.plan)
+                let sinks = try prepare(&plan, &state.prepared, mayFail, &changes.failures)
                 var manifest = plan.manifest
                 let version = RuleSetVersion(clusterID: manifest.clusterID, generation: manifest.generation)
                 let outline = Self.outline(of: loaded)
@@ -153,9 +153,9 @@ package final class ActiveRules: Sendable {
                 rowSizes.check(plan, after: state.plan)
                 state.plan = plan
                 state.backlogChanges = changes.backlog
-                state.descriptions = SinkDescription.all(in: loaded.definition)
+                state.descriptions = SinkDescription.all(in: loaded)
                 state.rules = RuleBuilder(
-                    loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs,
+                    loaded, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs,
                     letters: runtime.queues.deadLetters.rules
                 ) { [log = host.state.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
@@ -164,7 +164,7 @@ package final class ActiveRules: Sendable {
                     generation: generation.map { Int($0.number) } ?? state.installs, of: outline, version,
                     installed: { installation.confirmEdits() }, drained: { installation.confirm() })
                 sources.install(
-                    loaded.definition.sources, bridges, sinks: runtime, dataDirectory: environment.dataDirectory)
+                    loaded, bridges, sinks: runtime, dataDirectory: environment.dataDirectory)
                 host.certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
                 for change in changes.backlog {
                     logger.notice(
@@ -197,23 +197,32 @@ package final class ActiveRules: Sendable {
     }
 
     private func prepare(
-        _ plan: SinkPlan, _ running: inout [String: PreparedSink], _ mayFail: (ActionDefinition) -> Bool,
+        _ plan: inout SinkPlan, _ running: inout [String: PreparedSink], _ mayFail: (ActionDefinition) -> Bool,
         _ failures: inout [String: String]
     ) throws(SinkFailure) -> [PreparedSink?] {
         var prepared: [String: PreparedSink] = [:]
-        let sinks = try plan.entries.map { entry throws(SinkFailure) -> PreparedSink? in
-            guard entry.identity.isEnabled else { return nil }
+        func sink(for entry: SinkPlan.Entry) throws(SinkFailure) -> PreparedSink {
             let key = "\(entry.identity.id) \(entry.identity.content)"
-            do throws(SinkFailure) {
-                prepared[key] =
-                    if let known = running[key] { known } else { try runtime.prepare(adapt(entry.definition.get())) }
-            } catch {
-                guard entry.action.map(mayFail) == true else {
+            let definition = try entry.definition.get()
+            let sink =
+                if let known = running[key] { known } else {
+                    try runtime.prepare(entry.identity.isUnavailable ? definition : adapt(definition))
+                }
+            prepared[key] = sink
+            return sink
+        }
+        var sinks = [PreparedSink?](repeating: nil, count: plan.entries.count)
+        for (index, entry) in plan.entries.enumerated() where entry.identity.isEnabled {
+            do throws(SinkFailure) { sinks[index] = try sink(for: entry) } catch {
+                guard entry.action.map(mayFail) ?? entry.identity.isUnavailable else {
                     throw SinkFailure("\(entry.identity.id): \(error.reason)")
                 }
                 failures[entry.identity.id] = error.reason
+                guard let action = entry.action else { continue }
+                plan.markUnavailable(action, at: index, because: error.reason)
+                // Without a thread for this either, the rows fail in their rules. `failures` has the action already.
+                sinks[index] = try? sink(for: plan.entries[index])
             }
-            return prepared[key]
         }
         running = prepared
         return sinks

@@ -8,39 +8,41 @@ import Windows
 
 /// Connects rule definitions to running sinks.
 struct RuleBuilder {
-    private let definitions: [RuleDefinition]
+    private let loaded: LoadedRules
     private let sinks: [String: SinkHandle]
     /// By the same keys.
     private let sinkDefinitions: [String: SinkDefinition]
     private let disabled: Set<String>
     private let generation: Int
-    /// By id.
-    private let inlineActions: [String: ActionDefinition]
+    /// By the id of an inline action, the hash of its destination.
+    private let inlineDestinations: [String: UInt64]
     private let letterStore: RuleLetterStore
     private let payloads: PayloadCatalog
     private let channel: (StatefulRule) -> StateChannel
 
     init(
-        _ set: RuleSetDefinition, plan: SinkPlan, sinks: [String: SinkHandle], generation: Int,
+        _ loaded: LoadedRules, plan: SinkPlan, sinks: [String: SinkHandle], generation: Int,
         letters: RuleLetterStore,
         channel: @escaping (StatefulRule) -> StateChannel
     ) {
         self.channel = channel
-        definitions = set.rules
+        self.loaded = loaded
         self.sinks = sinks
         sinkDefinitions = plan.definitions
-        disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
+        disabled = Set(plan.entries.filter { !$0.identity.isEnabled }.map(\.key))
         self.generation = generation
-        inlineActions = Dictionary(set.actions.filter { $0.owner != nil }.map { ($0.id, $0) }) { first, _ in first }
+        let inline = plan.entries.filter { $0.key.contains("~") }
+        inlineDestinations = Dictionary(inline.map { ($0.key, $0.identity.destination) }) { first, _ in first }
         letterStore = letters
-        payloads = set.payloads
+        payloads = loaded.definition.payloads
     }
 
     /// Unchanged rules are the same objects as in `previous`, with their counters.
     func rules(replacing previous: [InstalledRule], _ changes: inout ActiveRules.Changes) -> [InstalledRule] {
+        let previous = previous.filter { $0.loadError == nil }
         let byID = Dictionary(previous.map { ($0.id, $0) }) { first, _ in first }
         let handles = Set(sinks.values.map { ObjectIdentifier($0) })
-        let rules = definitions.map { definition in
+        let rules = loaded.definition.rules.map { definition in
             let (running, content) = (byID[definition.id], contentHash(definition))
             if let running, running.contentHash == content,
                 running.workers.allSatisfy({ handles.contains(ObjectIdentifier($0)) })
@@ -52,7 +54,23 @@ struct RuleBuilder {
         }
         let kept = Set(rules.map(\.id))
         changes.removed = previous.map(\.id).filter { !kept.contains($0) }
-        return rules
+        return rules + loaded.unavailable.rules.compactMap(makeRule(unavailable:))
+    }
+
+    /// A rule that fails on each message of the topics, and so keeps it as a dead letter. [ADR-0065]
+    private func makeRule(unavailable rule: UnavailableRule) -> InstalledRule? {
+        func compile(_ topics: [String]) -> (sql: String, rule: CompiledRule)? {
+            let sql = "SELECT 1 div (qos - qos) AS n FROM " + topics.map { "\"\($0)\"" }.joined(separator: ", ")
+            return CompiledRule.compile(sql: sql, id: rule.id).rule.map { (sql, $0) }
+        }
+        guard !rule.topics.isEmpty, let (sql, compiled) = compile(rule.topics) ?? compile(["#"]) else { return nil }
+        var settings = RuleSettings(id: rule.id, compiled: compiled, sql: sql, payloadEncoding: .auto)
+        settings.consumes = rule.consumes
+        settings.loadFailure = "the rule could not run on this node: \(loaded.cause(of: "rule:\(rule.id)"))"
+        return InstalledRule(
+            settings, actions: [.missing(name: rule.id)], gate: nil, state: nil, deadLetter: nil, actionLetters: [nil],
+            actionKeys: [ActionKey(name: rule.id, inlineType: "", destination: 0)],
+            letters: RuleLetterBudget(letterStore), contentHash: "")
     }
 
     /// Changes with the rule, with each sink that it uses, and with the formats that it may republish in.
@@ -136,8 +154,10 @@ struct RuleBuilder {
                 destination: stableHash(text: arguments.topic))
         case .console: return ActionKey(name: action.name, inlineType: "console", destination: 0)
         case .action(let id):
-            guard let inline = inlineActions[id] else { return ActionKey(name: id, inlineType: "", destination: 0) }
-            return ActionKey(name: action.name, inlineType: inline.type, destination: inline.writtenDestination.number)
+            guard let destination = inlineDestinations[id] else {
+                return ActionKey(name: id, inlineType: "", destination: 0)
+            }
+            return ActionKey(name: action.name, inlineType: String(id.prefix { $0 != ":" }), destination: destination)
         }
     }
 

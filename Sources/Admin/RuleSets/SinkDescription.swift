@@ -23,10 +23,11 @@ package struct SinkDescription: Sendable {
 
     package var id: String { "\(type):\(name)" }
 
-    /// Includes disabled actions. Sorted by id.
-    static func all(in definition: RuleSetDefinition) -> [SinkDescription] {
-        var sinks = Dictionary(definition.actions.map { ($0.id, SinkDescription($0)) }) { first, _ in first }
-        for rule in definition.rules {
+    /// Includes the actions that are disabled or cannot run. Sorted by id.
+    static func all(in loaded: LoadedRules) -> [SinkDescription] {
+        let actions = loaded.definition.actions.map(SinkDescription.init) + loaded.unavailable.actions.map(SinkDescription.init)
+        var sinks = Dictionary(actions.map { ($0.id, $0) }) { first, _ in first }
+        for rule in loaded.definition.rules {
             for use in rule.actions {
                 switch use.kind {
                 case .republish: break
@@ -56,6 +57,12 @@ package struct SinkDescription: Sendable {
 }
 
 extension SinkDescription {
+    private init(_ action: UnavailableAction) {
+        self.init(
+            type: action.sinkType.name, name: action.name, origin: action.origin.description,
+            isEnabled: action.isEnabled, owner: action.owner, alias: action.inlineName)
+    }
+
     private init(_ action: ActionDefinition) {
         self.init(
             type: action.type, name: action.name, origin: action.origin.description, isEnabled: action.isEnabled,

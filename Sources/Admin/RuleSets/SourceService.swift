@@ -23,6 +23,8 @@ package struct SourceStatus: Sendable {
 final class SourceService: Sendable {
     private struct State {
         var definitions: [SourceDefinition] = []
+        /// Those that this node cannot run.
+        var unavailable: [(id: String, connectorID: String, cause: String)] = []
         /// Made when the first session is planned, like the next.
         var router: (any SourceHost)?
         var history: SourceHistory?
@@ -44,10 +46,11 @@ final class SourceService: Sendable {
     /// After the shards have been given the rules. A source that no rule reads stays disconnected, so that the other broker
     /// keeps its messages.
     func install(
-        _ definitions: [SourceDefinition], _ plans: [MQTTSessionPlan], sinks: SinkRuntime, dataDirectory: String
+        _ loaded: LoadedRules, _ plans: [MQTTSessionPlan], sinks: SinkRuntime, dataDirectory: String
     ) {
         state.withLock { state in
-            state.definitions = definitions
+            state.definitions = loaded.definition.sources
+            state.unavailable = loaded.unavailable.sources.map { ($0, $1, loaded.cause(of: "source:\($0)")) }
             guard !state.isStopped, state.router != nil || !plans.isEmpty else { return }
             var history = state.history ?? SourceHistory(directory: dataDirectory)
             let filters = plans.filter(\.staysConnected).map { plan in
@@ -87,7 +90,13 @@ final class SourceService: Sendable {
     /// By id.
     var statuses: [SourceStatus] {
         let read = host.readers
-        return state.withLock { $0.definitions }.sorted { $0.id < $1.id }.map { definition in
+        let unavailable = state.withLock { $0.unavailable }.map { source in
+            SourceStatus(
+                id: source.id, connectorID: source.connectorID, status: read[source.id] == nil ? "stopped" : "disconnected",
+                reason: "it cannot run: \(source.cause)", received: 0, dropped: 0, lostSessions: 0,
+                rules: read[source.id] ?? [])
+        }
+        let loaded = state.withLock { $0.definitions }.map { definition in
             let status = sessions.status(ofSource: definition.id)
             let stop =
                 !definition.source.isEnabled
@@ -99,5 +108,6 @@ final class SourceService: Sendable {
                 received: status?.received ?? 0, dropped: status?.dropped ?? 0, lostSessions: status?.lostSessions ?? 0,
                 rules: read[definition.id] ?? [])
         }
+        return (loaded + unavailable).sorted { $0.id < $1.id }
     }
 }

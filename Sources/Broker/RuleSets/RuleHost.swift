@@ -55,8 +55,8 @@ package struct RuleHost: Sendable {
         Dictionary(distributor.active.rules.map { ($0.id, $0.sqlVersion) }) { $1 }
     }
 
-    /// In the order of the files.
-    package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }
+    /// In the order of the files, without the rules that the node cannot compile.
+    package var ruleStatuses: [RuleStatus] { distributor.active.rules.filter { $0.loadError == nil }.map(RuleStatus.init) }
 
     /// The declarations, and then the validations.
     package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }

@@ -18,6 +18,8 @@ package final class InstalledRule: Sendable {
     /// Whether a message that it listens to needs no subscriber.
     let consumes: Bool
     let isTopicArchive: Bool
+    /// What its messages fail with; see ``RuleSettings/loadFailure``.
+    package let loadError: EvaluationError?
     /// What holds rows back, with all that it remembers; nil when all pass.
     package let gate: RowGate?
     /// Set for a rule whose rows come from its state. Its filters are part of that.
@@ -66,6 +68,7 @@ package final class InstalledRule: Sendable {
         payloadEncoding = definition.payloadEncoding
         consumes = definition.consumes
         isTopicArchive = definition.isTopicArchive
+        loadError = definition.loadFailure.map { .rejected(name: "rule_unavailable", reason: $0) }
         self.gate = gate
         self.state = state
         var outputs = state == nil ? nil : StatementOrigins(definition.compiled).overRow
@@ -146,7 +149,7 @@ package enum InstalledAction: Sendable {
     /// A sink that buffers and delivers on its own.
     case sink(SinkHandle, use: RuleUse, name: String)
     case republish(InstalledRepublish, name: String)
-    /// One that can't run on this node, for a secret that it lacks or a file that it can't open: its rows fail.
+    /// One without a worker, because the node could not start a thread: its rows fail.
     case missing(name: String)
     /// One with `enable: false`: it skips all rows.
     case disabled(name: String)

@@ -56,6 +56,7 @@ final class RuleFailures {
     func statementFailed(_ error: EvaluationError, _ runner: RuleRunner, event: any EventColumns, message: MessageView?)
     {
         assert(!hasFailedRows, "A statement fails before any action runs.")
+        let error = runner.rule.loadError ?? error
         runner.counters.exceptions.add(1)
         writer.tracer.note(runner.rule, .failed, error.name)
         guard !report(error, in: .statement, runner, event: event) else { return }
@@ -195,14 +196,16 @@ final class RuleFailures {
 
     // MARK: Dead letters
 
-    /// Keeps a QoS 1 or 2 message, or a result of the rule's state.
+    /// Keeps a QoS 1 or 2 message, a result of the rule's state, or any message of a rule that the node cannot compile.
     private func keep(
         _ error: EvaluationError, in part: RuleFailure.Part, _ rows: FailedEvent.Rows?, _ rule: InstalledRule,
         event: any EventColumns, message: MessageView?
     ) {
         var destination = ReplayFailure.Destination.discarded
         defer { watched?.add(destination) }
-        guard let message, writer.kind == .result || writer.kind == .message && message.traits.qos > 0 else { return }
+        guard let message,
+            writer.kind == .result || writer.kind == .message && (message.traits.qos > 0 || rule.loadError != nil)
+        else { return }
         // A replay removes the dead letter that this one replaces.
         let admission = replay == nil ? rule.letters.admit(bytes: message.payload.count) : .accepted
         switch admission {

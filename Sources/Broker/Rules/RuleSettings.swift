@@ -17,6 +17,8 @@ package struct RuleSettings: Sendable {
     let payloadEncoding: PayloadEncoding
     package var consumes = false
     package var isTopicArchive = false
+    /// Why the node cannot compile the rule. `compiled` then fails on every message of the rule's topics. [ADR-0065]
+    package var loadFailure: String?
 
     package init(id: String, compiled: CompiledRule, sql: String, payloadEncoding: PayloadEncoding) {
         self.id = id

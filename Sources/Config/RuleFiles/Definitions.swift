@@ -255,6 +255,8 @@ package struct LoadedRules: Sendable {
     package internal(set) var problems: [ConfigProblem] = []
     /// The errors of objects that are not in the definition, by the action's id, or else as in ``RuleIndexEntry/id``.
     package internal(set) var broken: [String: [ConfigProblem]] = [:]
+    /// The actions, rules and sources among them.
+    package internal(set) var unavailable = UnavailableObjects()
     /// By `rule:<id>`, the findings of enabled rules that use what the tables or schemas lack.
     package internal(set) var missingColumns: [String: [ConfigProblem]] = [:]
     /// Values under every test's input.

@@ -140,6 +140,10 @@ package protocol SinkType: Sendable {
     var probeParameters: [String: String]? { get }
     /// The names that its placeholders may have.
     var placeholderNames: TemplateSyntax.Names { get }
+    /// The `thread` of its definitions.
+    var sharedThread: SinkDefinition.SharedThread? { get }
+    /// The `responseClasses` of its definitions, if it sends to a server.
+    var responseClasses: [String] { get }
 
     /// Nil if the action, as it is written, names none.
     func connectorReference(in action: YAMLNode) -> ConnectorReference?
@@ -175,6 +179,8 @@ extension SinkType {
     package var conditions: [(key: String, columns: Set<String>)] { [] }
     package var probeParameters: [String: String]? { nil }
     package var placeholderNames: TemplateSyntax.Names { .narrow }
+    package var sharedThread: SinkDefinition.SharedThread? { nil }
+    package var responseClasses: [String] { AttemptRecorder.responseClasses }
     package func connectorReference(in action: YAMLNode) -> ConnectorReference? {
         guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
         return ConnectorReference(type: name, node: node, isEssential: true)

@@ -50,6 +50,8 @@ struct InfluxDBSinkType: SinkType {
         }
     }
 
+    var sharedThread: SinkDefinition.SharedThread? { .http }
+
     func destination(_ action: SinkConfiguration) -> String {
         let parameters = action.requiredConnector[Connector.parameters]
         let names = [Connector.database, Connector.org, Connector.bucket].map { parameters.node($0) }
@@ -75,7 +77,7 @@ struct InfluxDBSinkType: SinkType {
         let renderer = InfluxDBRenderer(lines, templates, server, url: maskedURL(action) ?? "")
         return SinkDefinition(
             action, environment, type: name, renderer: renderer, origin: server.endpoint.origin,
-            connectTimeout: action.requiredConnector[Connector.connectTimeout], thread: .http,
+            connectTimeout: action.requiredConnector[Connector.connectTimeout], thread: sharedThread,
             usesTLS: server.endpoint.isSecure
         ) { context, timeouts in
             guard let loop = context.poller as? HTTPLoop else { preconditionFailure("It runs on the HTTP loop.") }

@@ -93,6 +93,9 @@ struct WebhookSinkType: SinkType {
         ]
     }
 
+    var sharedThread: SinkDefinition.SharedThread? { .http }
+    var responseClasses: [String] { ResponseJudge.classes }
+
     func destination(_ action: SinkConfiguration) -> String {
         [
             action.requiredConnector.node(HTTPConnectorFields.url),

@@ -1,5 +1,6 @@
 import Broker
 import ConfigSchema
+import Dispatcher
 import Logging
 import Membership
 import Problems
@@ -119,13 +120,14 @@ final class RuleInstaller: Sendable {
         ]
         .filter { !$0.1.isEmpty }
         .map { (what: $0.0, lines: $0.1.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }) }
-        guard !groups.isEmpty else {
-            alarms.deactivate(Alarms.rules.incomplete.id)
-            return
-        }
         let node = compiler.options.nodeName
         let sentences = groups.map { what, lines in
             "\(lines.count) of the cluster's rules, actions or connectors \(what) on \(node): \(lines[0])"
+        }
+        active.runtime.queues.reportIncompleteRules(incomplete.failures.isEmpty ? nil : sentences.first)
+        guard !groups.isEmpty else {
+            alarms.deactivate(Alarms.rules.incomplete.id)
+            return
         }
         alarms.activate(
             Alarms.rules.incomplete(

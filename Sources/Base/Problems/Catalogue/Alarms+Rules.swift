@@ -1,5 +1,10 @@
 extension Alarms {
     package struct Rules: Sendable {
+        /// The next step for a rule or an action that a node cannot run.
+        package static let provideMissingValue =
+            "fix it on that node. For a file, then run sluice ctl rules reload. For a variable, set it in "
+            + "/etc/sluice/sluice.env and restart, or use ${secret:NAME} and sluice ctl secrets set NAME"
+
         package let stateUnavailable = AlarmType<(rule: String, reason: String)>(
             "rule_state_unavailable", .problem, .rules, about: .rule,
             title: ("A rule cannot store its inputs", "有规则无法存储输入"),
@@ -40,7 +45,19 @@ extension Alarms {
         ) {
             Wording(
                 details: ["node": .text($0.node), "objects": .list(Array($0.objects.prefix(10)))], cause: $0.cause,
-                next: "fix it there; then run sluice ctl rules reload for a file, or restart for a variable")
+                next: Self.provideMissingValue)
+        }
+
+        package let incompleteOnPeer = AlarmType<(node: String, cause: String)>(
+            "peer_rules_incomplete", .problem, .rules, about: .node,
+            title: ("Another node cannot run some rules", "另一个节点无法运行部分规则"),
+            meaning: (
+                "Another node [cannot run](durability.md#a-node-that-cannot-run-an-action) a rule or an action, for "
+                    + "example without a variable or a file.",
+                "另一个节点无法运行某条规则或某个动作，例如缺少环境变量或文件。请在该节点上修复。"
+            )
+        ) {
+            Wording(subject: $0.node, details: ["node": .text($0.node)], cause: $0.cause, next: Self.provideMissingValue)
         }
 
         package let notLoaded = AlarmType<RuleFileRefusal>(

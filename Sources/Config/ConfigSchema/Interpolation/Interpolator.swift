@@ -7,6 +7,8 @@ package struct Interpolator: Sendable {
     package var variables: [String: String]
     /// Names of variables whose values come from the environment, from files or from secrets.
     package var secretVariables: Set<String> = []
+    /// By name, why a variable lacks a part of its value. Whatever uses the variable has that error too.
+    package var variableErrors: [String: ConfigProblem] = [:]
     /// `name` and `host`.
     package var node: [String: String]
     /// Told of each text that a variable or file has brought something into.
@@ -152,6 +154,10 @@ package struct Interpolator: Sendable {
         if let (message, hint) = refusal(of: reference) {
             guard output.errors.count < Self.maxProblems else { return }
             return output.errors.append(place(reference, base, node, .badValue, message, hint))
+        }
+        if reference.kind == "var", let error = variableErrors[reference.name] {
+            if output.errors.count < Self.maxProblems { output.errors.append(error) }
+            return
         }
         var value = expansion.isExceeded ? "" : value(reference)
         if value == nil, reference.kind == "secret", reference.fallback == nil {

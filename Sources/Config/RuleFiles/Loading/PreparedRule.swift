@@ -73,6 +73,8 @@ struct PreparedRule {
             let name = "\(object.name)~\(inline)"
             items.append(Item(item: item, name: name, when: node["when"], onError: node["on_error"]))
             if case .inline(let type, let action, let connector, let place) = item {
+                // Without its condition, the rule cannot tell which rows are the action's.
+                if node["when"]?.isUnresolved == true { missing.forEach { context.report($0) } }
                 addObjects(type, name, action, connector, place, missing)
                 actions[actions.count - 1].inlineName = inlineName.flatMap { read(name: $0, &context) }
             } else {

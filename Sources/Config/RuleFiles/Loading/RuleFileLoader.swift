@@ -16,6 +16,8 @@ package struct RuleFileLoader {
     private var declaredSources = DeclaredNames([])
     /// The ids that some `dead_letter` names.
     private var deadLetterActions: Set<String> = []
+    /// By id, also of the connectors that have errors.
+    private var connectorNodes: [String: YAMLNode] = [:]
 
     /// What references mean while loading.
     package struct LoadOptions: Sendable {
@@ -154,7 +156,10 @@ package struct RuleFileLoader {
 
     private mutating func readVariables() {
         for entry in documents.variables {
-            let value = interpolator.resolve(entry.value, &problems)
+            var found: [ConfigProblem] = []
+            let value = interpolator.resolve(entry.value, &found)
+            problems += found
+            interpolator.variableErrors[entry.name] = found.first { $0.severity == .error }
             guard let text = value.text else { continue }
             interpolator.variables[entry.name] = text
             if value.holdsSecret { interpolator.secretVariables.insert(entry.name) }
@@ -220,6 +225,7 @@ package struct RuleFileLoader {
         let node = interpolated(object, &missing)
         (object.problems + missing).forEach { context.report($0) }
         if options.isRestricted { HostAccess.problems(in: node).forEach { context.report($0) } }
+        connectorNodes[object.id] = node
         let values = fields.read(node, &context)
         judgeSecrets(&context)
         problems += context.problems
@@ -239,6 +245,12 @@ package struct RuleFileLoader {
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
         var node = interpolated(object, &missing)
+        defer {
+            if result.broken[object.id] != nil {
+                result.unavailable.actions.append(
+                    UnavailableAction(object, of: type, node: node, connectors: connectorNodes))
+            }
+        }
         (object.problems + missing).forEach { context.report($0) }
         if options.isRestricted { HostAccess.problems(in: node).forEach { context.report($0) } }
         for (key, columns) in type.conditions {
@@ -316,7 +328,9 @@ package struct RuleFileLoader {
         problems += context.problems
         let errors = context.problems.filter { $0.severity == .error }
         guard let values, let connector, errors.isEmpty else {
-            let inherited = result.broken["connector:\(object.type):\(reference?.node.text ?? "")"] ?? []
+            let connectorID = "\(object.type):\(reference?.node.text ?? "")"
+            result.unavailable.sources["\(object.type):\(object.name)"] = connectorID
+            let inherited = result.broken["connector:\(connectorID)"] ?? []
             return result.broken[object.id] = errors.isEmpty ? inherited : errors
         }
         let source = type.init(name: object.name, values, connector: connector.values)
@@ -360,6 +374,7 @@ package struct RuleFileLoader {
         } else {
             result.broken[rule.object.id] = errors
             if let definition { incomplete.append(definition) }
+            if let unavailable = UnavailableRule(rule) { result.unavailable.rules.append(unavailable) }
         }
     }
 

@@ -130,6 +130,11 @@ extension RuleFileLoader {
                 set.accepted.contains(ResourceKind.validation.id($0.name))
             }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
+            result.unavailable.actions += loaded.unavailable.actions.filter { set.accepts(broken: $0.id) }
+            result.unavailable.rules += loaded.unavailable.rules.filter { set.accepts(broken: "rule:\($0.id)") }
+            result.unavailable.sources.merge(
+                loaded.unavailable.sources.filter { set.accepts(broken: "source:\($0.key)") }
+            ) { $1 }
             result.missingColumns.merge(loaded.missingColumns.filter { set.accepted.contains($0.key) }) { $1 }
             result.problems += loaded.problems
             result.files += loaded.files

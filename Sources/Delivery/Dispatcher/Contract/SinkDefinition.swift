@@ -63,6 +63,10 @@ package struct SinkDefinition: Sendable {
     package var deadLetterTargets: [DeadLetterTarget] = []
     /// Nil unless it publishes its receiver's responses. Its batches then have one row.
     package var reply: (any ReplyRenderer)?
+    /// Why this node cannot run the action. It then only queues the rows. [ADR-0065]
+    package var unavailability: String?
+    /// Whether its rows get a ``ReplyRequest`` even without ``reply``, for the node that sends them.
+    package var storesReplyRequests = false
     /// Of an archive, its ``RowTrace/key(ofArchive:)``; else 0. The bodies of its frames end with lines of ``TraceRecord``.
     package var archiveKey: UInt64 = 0
     /// Whether it is an archive that stores rows as they are, so that a shard may pack them without its renderer.
@@ -94,6 +98,7 @@ package struct SinkDefinition: Sendable {
         identity.origin = originHash
         identity.isShareable = renderer.rowStorage != .none
         identity.replicates = worker.replicates
+        identity.isUnavailable = unavailability != nil
     }
 }
 

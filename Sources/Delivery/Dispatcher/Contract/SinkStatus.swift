@@ -8,6 +8,8 @@ package struct SinkStatus: Sendable {
     package let type: String
     /// That of the other senders, if this node has no failure of its own.
     package internal(set) var state = State.connecting
+    /// See ``SinkDefinition/unavailability``.
+    package internal(set) var unavailability: String?
     /// Of this node's worker.
     package internal(set) var counters = SinkCounters()
     /// Of the rows that ``counters`` has as queued or in flight.

@@ -57,7 +57,7 @@ package final class SinkAppender {
         sinkID = version.definition.id
         archiveKey = version.definition.archiveKey
         takesPackedRows = version.definition.takesPackedRows
-        replies = version.definition.reply != nil
+        replies = version.definition.reply != nil || version.definition.storesReplyRequests
         lastID = DeliveryID(high: runtime.random(), low: 0)
         chunk.format = version.format
         writer =

@@ -130,6 +130,7 @@ package final class SinkHandle: Sendable {
     }
 
     private func send(_ test: TestCall) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt) {
+        if let reason = version.definition.unavailability { throw SinkFailure(reason) }
         control.order { $0.tests.append(test) }
         guard let answer = test.answer.wait(seconds: 120, on: control.runtime) else {
             throw SinkFailure("the request did not complete in 120 s")
@@ -182,6 +183,8 @@ package final class SinkHandle: Sendable {
         let report = control.report
         let now = control.runtime.nanoseconds
         status.state = report.health.connection == .connecting ? report.probed ?? .connecting : report.health.connection
+        status.unavailability = version.definition.unavailability
+        if let reason = status.unavailability, status.state != .stopped { status.state = .disconnected(reason: reason) }
         status.limiter = report.health.limiter
         status.problems = report.health.problems
         status.faultPause = report.health.faultPause

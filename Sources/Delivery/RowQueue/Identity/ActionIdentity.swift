@@ -22,7 +22,7 @@ package struct ActionIdentity: Sendable, Equatable {
     /// The hash of all its keys. Like the next two, it covers references to variables and not their values, so all nodes agree.
     /// 0 if only the id is known.
     package var definition: UInt64 = 0
-    /// The hash of its URL or path.
+    /// The hash of its URL or path; 0 if the node cannot read it.
     package var destination: UInt64 = 0
     /// The hash of what may select an account there: its authentication and headers.
     package var credentials: UInt64 = 0
@@ -38,6 +38,8 @@ package struct ActionIdentity: Sendable, Equatable {
     package var replicates = false
     /// The generation of the rules that last changed its rule or its own entry; equal on all nodes.
     package var rank: UInt64 = 1
+    /// The node cannot run it, and only queues its rows. This is not stored. [ADR-0065]
+    package var isUnavailable = false
 
     package init(id: String) { self.id = id }
 
@@ -89,8 +91,18 @@ package struct RuleManifest: Sendable, Equatable {
     package init() {}
 
     /// Whether the action may exist although it is not listed.
-    func mayLack(_ action: ActionIdentity) -> Bool {
-        incomplete.contains(action.owner.map { "rule:\($0)" } ?? action.id)
+    func mayLack(_ action: ActionIdentity) -> Bool { incomplete.contains(Self.name(ofIncomplete: action)) }
+
+    /// What the shared catalog follows. Only the nodes that can run an action describe it there.
+    var shared: RuleManifest {
+        var shared = self
+        shared.incomplete.formUnion(actions.filter(\.isUnavailable).map(Self.name(ofIncomplete:)))
+        shared.actions.removeAll { !$0.isShareable || $0.isUnavailable }
+        return shared
+    }
+
+    private static func name(ofIncomplete action: ActionIdentity) -> String {
+        action.owner.map { "rule:\($0)" } ?? action.id
     }
 
     func append(to buffer: OutputBuffer) {

@@ -43,6 +43,11 @@ package struct QueueMatcher {
         pair { action in action.name.map { "\(action.type):\(action.owner ?? "")~\($0)" } }
         pair { "\($0.id) \($0.definition)" }
         pair { action in action.owner.map { "\($0) \(action.definition)" } }
+        // One version of an action, whose URL the node has lost or got. Its hashes differ then.
+        pairUnique(among: queues.indices.filter { !queues[$0].isRemoved }) { old, new in
+            old.id == new.id && old.rank == new.rank && old.definition > 1
+                && (old.destination == 0) != (new.destination == 0)
+        }
         // These may belong to actions that the node lacks.
         let candidates = queues.indices.filter { !queues[$0].isRemoved && !manifest.mayLack(queues[$0].action) }
         pairUnique(among: candidates) { old, new in old.name != nil && old.name == new.name && Self.areRelated(old, new)

@@ -33,6 +33,8 @@ struct QueueReport: Equatable {
     var ownRemoved: [String: Int] = [:]
     /// See ``SharedRowLog/Conditions/catchingUp``.
     var isCatchingUp = false
+    /// Which rules or actions it cannot run, and why; empty if it runs all. Version 0.4 neither sends nor reads this.
+    var incompleteRules = ""
 
     func append(to buffer: OutputBuffer) {
         for flag in [isReady, isLeading, isDraining] { buffer.append(flag: flag) }
@@ -55,6 +57,7 @@ struct QueueReport: Equatable {
             }
         }
         buffer.append(flag: isCatchingUp)
+        if !incompleteRules.isEmpty { buffer.append(counted: incompleteRules) }
     }
 }
 
@@ -68,6 +71,7 @@ extension QueueReport {
             self[keyPath: counts] = Dictionary(input.list { ($0.text(), $0.integer(Int.self)) }) { $1 }
         }
         isCatchingUp = input.flag()
+        if !input.isAtEnd { incompleteRules = input.text() }
     }
 
     private static func queue(_ input: inout StoredReader) -> Queue {

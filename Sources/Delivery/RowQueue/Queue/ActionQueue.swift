@@ -73,11 +73,14 @@ package final class ActionQueue: Sendable {
         var localWriters = 0
         var localWrites = 0
         var pendingPauses = 0
+        /// The last of its streams that the shared catalog was seen to have.
+        var listedStream: StreamName?
     }
 
     let logs: RowLogs
     private let state: Mutex<State>
     private let rawFlags = Atomic<UInt8>(0)
+    private let rawIsUnlisted = Atomic(false)
     private let changes = Atomic(0)
     private let damagedRows = Atomic(0)
     private let rawSenders = Atomic(Senders.all.rawValue)
@@ -105,10 +108,27 @@ package final class ActionQueue: Sendable {
     func bind(_ binding: Binding) {
         state.withLock { state in
             state.binding = binding
+            updateListing(state)
             set(.paused, binding.entry.isPaused == true)
             if logs.streams.streams(of: binding.entry.key).size(in: logs.local).rows > 0 { set(.hasLocalRows, true) }
         }
         changes.wrappingAdd(1, ordering: .releasing)
+    }
+
+    /// Whether the node cannot run its action, and no other node has announced it. The shared log would take its rows
+    /// for those of a removed action.
+    var isUnlisted: Bool { rawIsUnlisted.load(ordering: .acquiring) }
+
+    func noteListed(_ stream: StreamName) {
+        state.withLock { state in
+            state.listedStream = stream
+            updateListing(state)
+        }
+    }
+
+    private func updateListing(_ state: State) {
+        let isUnlisted = state.binding.entry.action.isUnavailable && state.listedStream != state.binding.sharedStream
+        rawIsUnlisted.store(isUnlisted, ordering: .releasing)
     }
 
     // MARK: The worker
@@ -224,7 +244,7 @@ package final class ActionQueue: Sendable {
 
     /// Whether the node has to store and send the rows itself.
     var isFallingBack: Bool {
-        logs.shared.conditions.contains(.refusing) || !logs.isAnnounced || flags.contains(.unattended)
+        logs.shared.conditions.contains(.refusing) || !logs.isAnnounced || flags.contains(.unattended) || isUnlisted
     }
 
     /// Whether the shared log takes rows, but not as fast as they come.
@@ -238,7 +258,7 @@ package final class ActionQueue: Sendable {
 
     /// Whether rows that must be replicated cannot be at present, or would overtake local rows that cannot be read.
     package var refusesRows: Bool {
-        isSharedLogRefusing || flags.contains(.moveStalled) && logs.shared.conditions.contains(.replicated)
+        isSharedLogRefusing || (flags.contains(.moveStalled) || isUnlisted) && logs.shared.conditions.contains(.replicated)
     }
 
     /// Whether a row that must be replicated would overtake local rows, which are on their way.

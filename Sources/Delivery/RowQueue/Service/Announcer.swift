@@ -7,6 +7,7 @@ final class Announcer: Sendable {
         var latest: RuleManifest?
         /// The shared log is in use: the node has peers, or its store has data from a time when it had.
         var isWanted = false
+        var incompleteRules = ""
     }
 
     private static let maxUnsent = 8
@@ -18,9 +19,14 @@ final class Announcer: Sendable {
 
     var latest: RuleManifest? { state.withLock { $0.latest } }
 
+    /// See ``QueueReport/incompleteRules``.
+    var incompleteRules: String {
+        get { state.withLock { $0.incompleteRules } }
+        set { state.withLock { $0.incompleteRules = newValue } }
+    }
+
     func add(_ manifest: RuleManifest) {
-        var shared = manifest
-        shared.actions.removeAll { !$0.isShareable }
+        let shared = manifest.shared
         state.withLock { state in
             state.latest = shared
             state.unsent.append(shared)

@@ -93,7 +93,13 @@ final class QueueCoordinator {
         ) { $1 }
         due = Dictionary(uniqueKeysWithValues: supervisors.indices.map { ($0, now) })
         lead(reports, now: now)
-        let hasNews = conditions.contains(.hasPeers) && (!registry.isEmpty || !shared.catalog.entries.isEmpty)
+        let incomplete = reports.mapValues(\.incompleteRules).filter { !$0.value.isEmpty }
+        for (node, cause) in incomplete where node != name {
+            summary.alarms.insert(Alarms.rules.incompleteOnPeer((node: node, cause: cause)))
+        }
+        let hasNews =
+            conditions.contains(.hasPeers)
+            && (!registry.isEmpty || !shared.catalog.entries.isEmpty || !incomplete.isEmpty)
         if hasNews,
             let own = reports[name], let message = peers.message(for: own, cluster: logs.shared.clusterID, now: now)
         {
@@ -171,6 +177,7 @@ final class QueueCoordinator {
 
     private func report(isDraining: Bool) -> QueueReport {
         var report = QueueReport(isLeading: shared.isLeading, isDraining: isDraining)
+        report.incompleteRules = announcer.incompleteRules
         report.ownRemoved = registry.contents.parkedRows(in: logs.local)
         guard logs.shared.conditions.contains(.hasPeers) || shared.hasData else { return report }
         report.isCatchingUp = logs.shared.conditions.contains(.catchingUp)
@@ -181,7 +188,8 @@ final class QueueCoordinator {
             let binding = supervisor.queue.binding
             guard binding.entry.removedAt == nil else { continue }
             let reader = supervisor.queue.reader
-            var queue = QueueReport.Queue(isRunning: reader?.isSending == true, ownRows: supervisor.queue.ownRows)
+            let isRunning = reader?.isSending == true && !binding.entry.action.isUnavailable
+            var queue = QueueReport.Queue(isRunning: isRunning, ownRows: supervisor.queue.ownRows)
             if shared.isReadable, let entry = shared.entry(of: binding.sharedStream) {
                 let size = shared.contents.streams[entry.key]?.size(in: logs.shared) ?? (rows: 0, bytes: 0)
                 queue.shared = .init(
@@ -210,6 +218,7 @@ final class QueueCoordinator {
             peerRows: reports.reduce(0) { $0 + ($1.key == name ? 0 : $1.value.queues[stream]?.ownRows ?? 0) })
         let conditions = logs.shared.conditions
         if let known = source(among: reports)?.queues[stream]?.shared {
+            queue.noteListed(stream)
             view.sharedRows = known.rows
             view.sharedBytes = known.bytes
             let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }

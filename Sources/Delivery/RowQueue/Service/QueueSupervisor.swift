@@ -149,7 +149,9 @@ final class QueueSupervisor {
         let view = queue.view
         let health = reader.health
         let isDivided = view.senders.count > 1
-        let own = Problem.all(for: health, of: reader.sinkID, on: isDivided ? node : nil)
+        var own = Problem.all(for: health, of: reader.sinkID, on: isDivided ? node : nil)
+        // The rules' alarm has the cause, and the receiver may be up.
+        if queue.action.isUnavailable { own.removeAll { $0.id.kind == Alarms.actions.down.kind } }
         let remote = view.senders.flatMap { sender in
             view.health[sender].map { Problem.all(for: $0, of: reader.sinkID, on: sender) } ?? []
         }
@@ -169,7 +171,10 @@ final class QueueSupervisor {
     private func access(_ binding: ActionQueue.Binding, _ shared: SharedQueues) -> Access {
         let log = queue.logs.shared
         let conditions = log.conditions
-        guard binding.entry.action.isShareable, binding.entry.removedAt == nil, log.isConnected else { return .none }
+        let action = binding.entry.action
+        guard action.isShareable, !action.isUnavailable, binding.entry.removedAt == nil, log.isConnected else {
+            return .none
+        }
         let isAlone = !conditions.contains(.replicated)
         let unknown = isAlone && !conditions.contains(.refusing) ? Access.undecided : .none
         guard conditions.contains(.served) else { return unknown }

@@ -164,6 +164,12 @@ package final class RowQueues: @unchecked Sendable {
         return registry.install(manifest)
     }
 
+    /// Has the other nodes raise an alarm with the first 1,000 characters of the cause; nil ends it.
+    package func reportIncompleteRules(_ cause: String?) {
+        announcer.incompleteRules = String(cause?.prefix(1000) ?? "")
+        logs.signal.noteChange()
+    }
+
     /// By action id, this node's share of the rows that no worker has, as those of a disabled action.
     package var idleRows: [String: Int] {
         Dictionary(

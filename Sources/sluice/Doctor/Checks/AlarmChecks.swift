@@ -8,7 +8,11 @@ import Problems
 enum AlarmChecks {
     static func findings(_ evidence: Evidence) -> [Finding] {
         let actions = Set(evidence.health?.verdicts.filter { $0.kind == .action }.map(\.id) ?? [])
-        return evidence.alarms.map { alarm in
+        // A node's own alarm says more than those that the other nodes raise about it.
+        let repeated = evidence.alarms.filter { $0.id == Alarms.rules.incomplete.id }.map {
+            Alarms.rules.incompleteOnPeer.id(of: $0.node)
+        }
+        return evidence.alarms.filter { !repeated.contains($0.id) }.map { alarm in
             let kind = AlarmKind.named(alarm.kind)
             var subject = alarm.subject
             var nodes = [alarm.node]

@@ -48,6 +48,7 @@ extension HealthFacts {
         for (id, reason) in plane.rules.missingRules where query.includes(.rule, id) {
             var facts = RuleFacts()
             facts.loadFailure = reason
+            facts.deadLetters = deadLetters?[DeadLetter.sink(ofRule: id)] ?? 0
             rules.append(Object(id: id, facts: facts))
         }
 
@@ -98,7 +99,8 @@ extension RuleFacts {
 
 extension ActionFacts {
     fileprivate mutating func add(_ sink: SinkStatus, _ history: OutcomeHistory.Reading, _ caller: Caller) {
-        isRunning = true
+        isRunning = sink.unavailability == nil
+        unavailability = sink.unavailability
         isPaused = sink.isPaused
         outage = sink.state.reason
         problems = Dictionary(sink.problems.map { ($0.kind.name, $0.message) }) { first, _ in first }

@@ -8,6 +8,8 @@ package struct ActionFacts: ControlMessage {
     /// False if it or its rule is disabled.
     package var isEnabled = true
     package var isRunning = true
+    /// Why it is not running, if the node queues its rows all the same.
+    package var unavailability: String?
     /// By an operator.
     package var isPaused = false
     /// Why its receiver takes no rows.
@@ -39,6 +41,9 @@ package struct ActionFacts: ControlMessage {
 }
 
 extension Health {
+    /// For a rule or an action that a node cannot run.
+    static let provideMissingValue = String(Alarms.Rules.provideMissingValue.asSentence.dropLast())
+
     package static func ofAction(_ id: String, _ cluster: ClusterFacts<ActionFacts>) -> Health {
         let name = cluster.all.first?.name ?? id
         return ActionVerdict(name: name, cluster: cluster).verdict.lacking(cluster.missingNodes)
@@ -77,6 +82,10 @@ private struct ActionVerdict {
 
     private func problem(_ node: ActionFacts) -> Health? {
         guard node.isEnabled else { return nil }
+        if let cause = node.unavailability {
+            return fullBuffer(node)
+                ?? Health(.cannotStart, "\(cause.asSentence) Its rows are queued.", next: Health.provideMissingValue)
+        }
         guard node.isRunning else {
             return Health(
                 .cannotStart, "The action could not start, so its rows fail.",

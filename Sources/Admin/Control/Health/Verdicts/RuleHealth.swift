@@ -96,14 +96,14 @@ private struct RuleVerdict {
     }
 
     private func problem(_ node: RuleFacts) -> Health? {
-        let reload = "Fix it on that node; then run sluice ctl rules reload for a file, or restart for a variable."
+        let next = Health.provideMissingValue
         if let failure = node.loadFailure {
-            return Health(.cannotRun, "The rule cannot run: \(failure).", next: reload)
+            return Health(.cannotRun, "The rule cannot run: \(failure).", next: next)
         }
         guard node.isEnabled else { return nil }
         if let action = node.missingActions.first {
             let cause = node.problems.first.map { ": \($0)" } ?? ""
-            return Health(.actionMissing, "The action \(action) cannot run, so its rows fail\(cause).", next: reload)
+            return Health(.actionMissing, "The action \(action) cannot run, so its rows fail\(cause).", next: next)
         }
         if let problem = node.stateProblem {
             return Health(
@@ -140,7 +140,7 @@ private struct RuleVerdict {
     private func problem(_ action: (id: String, health: Health)) -> Health? {
         let reason: HealthReason
         switch action.health.state {
-        case .failing: reason = .actionFailing
+        case .failing: reason = action.health.reason == HealthReason.cannotStart.rawValue ? .actionMissing : .actionFailing
         case .degraded: reason = .actionDegraded
         case .paused: reason = .actionPaused
         case .unknown: reason = .actionUnknown
