@@ -8,6 +8,8 @@ package struct SinkStatus: Sendable {
     package let type: String
     /// That of the other senders, if this node has no failure of its own.
     package internal(set) var state = State.connecting
+    /// Whether only a probe has found ``state``, and no delivery.
+    package internal(set) var isProbed = false
     /// See ``SinkDefinition/unavailability``.
     package internal(set) var unavailability: String?
     /// Of this node's worker.
@@ -28,6 +30,8 @@ package struct SinkStatus: Sendable {
     package internal(set) var lastErrorAge: Duration?
     /// Why a row has last failed or expired, whatever errors have followed.
     package internal(set) var lossCause: String?
+    /// Since its last failure, it has been idle for long, or a test request has succeeded.
+    package internal(set) var areFailuresOutdated = false
     /// Its rows take at least half of `buffer.max_bytes`.
     package internal(set) var isHalfFull = false
     package internal(set) var problems: [QueueHealth.Problem] = []

@@ -182,7 +182,7 @@ package final class SinkHandle: Sendable {
         let orders = control.orders
         let report = control.report
         let now = control.runtime.nanoseconds
-        status.state = report.health.connection == .connecting ? report.probed ?? .connecting : report.health.connection
+        status.state = report.health.connection
         status.unavailability = version.definition.unavailability
         if let reason = status.unavailability, status.state != .stopped { status.state = .disconnected(reason: reason) }
         status.limiter = report.health.limiter
@@ -193,6 +193,7 @@ package final class SinkHandle: Sendable {
         status.nextAttempt = report.nextAttempt.map { .nanoseconds(max(0, $0 - now)) }
         let error = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }
         (status.lastError, status.lastErrorAge) = (error?.text, error.map { .nanoseconds(max(0, now - $0.at)) })
+        status.areFailuresOutdated = report.failuresEndedAt > max(error?.at ?? .min, report.lastLoss?.at ?? .min)
         status.concurrencyLimit = report.concurrencyLimit
         status.lossCause = [report.lastLoss, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
         status.isHalfFull = roomForReplay <= 0
@@ -204,6 +205,10 @@ package final class SinkHandle: Sendable {
         addStoredRows(
             to: &status, hasAll: hasAllRows, hasLocalRows: hasLocalRows,
             lease: orders.feed?.lease === lease ? lease : nil)
+        if status.state == .connecting, let probed = report.probed?.state(at: now) {
+            status.state = probed
+            status.isProbed = true
+        }
         if status.state == .connected, awaitsSharedLog { status.state = .connecting }
         return status
     }

@@ -30,6 +30,9 @@ struct RefusalMonitor {
         return noteRefusal(reason, sink: sink, logger)
     }
 
+    /// The next refusal raises the alarm again.
+    mutating func endAlarm() { problem = nil }
+
     private mutating func noteDelivery(_ logger: Logger) -> Bool {
         rows = 0
         pendingRows = 0

@@ -1,14 +1,29 @@
 import Logging
 import RowQueue
 
+/// What a probe has found.
+struct ProbeResult {
+    /// A failure is forgotten after this time, since nothing shows that it has ended.
+    private static let failureLifetime: Int64 = 20 * .second
+
+    let failure: String?
+    /// Monotonic nanoseconds.
+    let time: Int64
+
+    func state(at now: Int64) -> QueueHealth.Connection? {
+        guard let failure else { return .connected }
+        return now - time < Self.failureLifetime ? .disconnected(reason: failure) : nil
+    }
+}
+
 /// One version's sink: opens it with backoff, and runs its tests and probes. Confined to the worker's thread.
 final class SinkConnection {
     private static let probeInterval: Int64 = 5 * .second
 
     /// Nil until it is open.
     private(set) var sink: (any Sink)?
-    /// What the last probe has found.
-    private(set) var probed: QueueHealth.Connection?
+    /// Of the last probe.
+    private(set) var probed: ProbeResult?
 
     private let version: SinkVersion
     private let context: SinkContext
@@ -59,7 +74,7 @@ final class SinkConnection {
         guard let sink, now >= nextProbe else { return }
         nextProbe = .max
         sink.probe { [unowned self] reason in
-            probed = reason.map { .disconnected(reason: $0) } ?? .connected
+            probed = ProbeResult(failure: reason, time: control.runtime.nanoseconds)
             nextProbe = control.runtime.nanoseconds + Self.probeInterval
             control.wake()
         }

@@ -171,8 +171,12 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
 
     func finished(_ batch: SinkBatch, _ outcome: WriteOutcome) {
         defer { if !isWriting { markReady() } }
-        guard !connection.finishTest(batch, outcome), let run else { return }
         let now = control.runtime.nanoseconds
+        if connection.finishTest(batch, outcome) {
+            if outcome.verdict == .delivered, run?.ledger.rows ?? 0 == 0 { reporter.endFailures(now) }
+            return
+        }
+        guard let run else { return }
         let report = run.scheduler.complete(batch, outcome, now: now)
         reporter.note(outcome.verdict, report, hasDestinations: run.scheduler.destinations.areSeveral, now)
     }

@@ -27,12 +27,14 @@ final class WorkerControl: QueueReader {
         /// Without what the inbox knows.
         var health = QueueHealth()
         /// What a probe has found while there were no rows.
-        var probed: QueueHealth.Connection?
+        var probed: ProbeResult?
         var oldest: Int64?
         var nextAttempt: Int64?
         var concurrencyLimit = 1
         var lastError: (text: String, at: Int64)?
         var lastLoss: (text: String, at: Int64)?
+        /// Earlier failures no longer describe the receiver.
+        var failuresEndedAt = Int64.min
         var sharedRowsAt: Int64?
     }
 

@@ -5,6 +5,8 @@ import RowQueue
 struct WorkerReporter {
     /// Between scans of the rows in memory for the oldest and the stuck ones.
     private static let reviewInterval: Int64 = 250 * .millisecond
+    /// Without rows, nothing shows that a receiver has recovered, so its last failure counts only for this time.
+    private static let failureLifetime: Int64 = 900 * .second
 
     private let control: WorkerControl
     private var logger: Logger
@@ -77,8 +79,22 @@ struct WorkerReporter {
 
     mutating func noteError(_ text: String) { lastFailure = text }
 
+    /// For a worker without rows: the state of its receiver becomes unknown.
+    mutating func endFailures(_ now: Int64) {
+        report.failuresEndedAt = now
+        if connection.reason != nil { receiver = receiver.afterLease }
+        refusals.endAlarm()
+        report.health.problems = problems
+    }
+
+    /// When the last failure is outdated, unless rows come first.
+    private var failureExpiry: Int64 {
+        let failedAt = max(report.lastError?.at ?? .min, report.lastLoss?.at ?? .min)
+        return failedAt > report.failuresEndedAt ? failedAt + Self.failureLifetime : .max
+    }
+
     /// - Returns: when to be called again.
-    mutating func publish(_ run: DeliveryRun?, probed: QueueHealth.Connection?, heldSince: Int64, _ now: Int64) -> Int64
+    mutating func publish(_ run: DeliveryRun?, probed: ProbeResult?, heldSince: Int64, _ now: Int64) -> Int64
     {
         if let run { collect(run, now) }
         var hasNewProblems = losses.update(
@@ -86,6 +102,7 @@ struct WorkerReporter {
         if replies.update(now, logger) { hasNewProblems = true }
         if unaffected.update(now, logger) { hasNewProblems = true }
         let isIdle = run?.ledger.rows ?? 0 == 0
+        if isIdle, now >= failureExpiry { endFailures(now) }
         let reviews = isIdle ? report.oldest != nil || !receiver.problems.isEmpty : now >= nextReview
         if reviews {
             review(run, now)
@@ -112,7 +129,7 @@ struct WorkerReporter {
         }
         // A row becomes stuck, and a destination failing, by time alone.
         let review =
-            isIdle ? .max : !reviews ? nextReview : run?.scheduler.waiting.isEmpty == false ? now + .second : .max
+            isIdle ? failureExpiry : !reviews ? nextReview : run?.scheduler.waiting.isEmpty == false ? now + .second : .max
         return min(losses.due ?? .max, replies.due, unaffected.due, review)
     }
 

@@ -102,9 +102,10 @@ extension ActionFacts {
         isRunning = sink.unavailability == nil
         unavailability = sink.unavailability
         isPaused = sink.isPaused
-        outage = sink.state.reason
+        outage = sink.isProbed ? nil : sink.state.reason
         problems = Dictionary(sink.problems.map { ($0.kind.name, $0.message) }) { first, _ in first }
         rows = history[.rows(sink: sink.id)]
+        if sink.areFailuresOutdated { rows.failuresAfter = [] }
         overflows = history[.overflows(sink: sink.id)]
         // The last error may quote a row.
         if caller.seesPayloads {
