@@ -25,7 +25,8 @@ package struct SinkDescription: Sendable {
 
     /// Includes the actions that are disabled or cannot run. Sorted by id.
     static func all(in loaded: LoadedRules) -> [SinkDescription] {
-        let actions = loaded.definition.actions.map(SinkDescription.init) + loaded.unavailable.actions.map(SinkDescription.init)
+        let actions =
+            loaded.definition.actions.map(SinkDescription.init) + loaded.unavailable.actions.map(SinkDescription.init)
         var sinks = Dictionary(actions.map { ($0.id, $0) }) { first, _ in first }
         for rule in loaded.definition.rules {
             for use in rule.actions {

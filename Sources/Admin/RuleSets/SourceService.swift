@@ -92,7 +92,8 @@ final class SourceService: Sendable {
         let read = host.readers
         let unavailable = state.withLock { $0.unavailable }.map { source in
             SourceStatus(
-                id: source.id, connectorID: source.connectorID, status: read[source.id] == nil ? "stopped" : "disconnected",
+                id: source.id, connectorID: source.connectorID,
+                status: read[source.id] == nil ? "stopped" : "disconnected",
                 reason: "it cannot run: \(source.cause)", received: 0, dropped: 0, lostSessions: 0,
                 rules: read[source.id] ?? [])
         }

@@ -56,7 +56,9 @@ package struct RuleHost: Sendable {
     }
 
     /// In the order of the files, without the rules that the node cannot compile.
-    package var ruleStatuses: [RuleStatus] { distributor.active.rules.filter { $0.loadError == nil }.map(RuleStatus.init) }
+    package var ruleStatuses: [RuleStatus] {
+        distributor.active.rules.filter { $0.loadError == nil }.map(RuleStatus.init)
+    }
 
     /// The declarations, and then the validations.
     package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }

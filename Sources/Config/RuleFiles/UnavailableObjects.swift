@@ -81,7 +81,8 @@ package struct UnavailableRule: Sendable {
         let lists = String(decoding: text, as: UTF8.self)
             .matches(of: #/(?i)\bfrom\s*((?:(?:"[^"]*"|'[^']*'|\x01)[\s,]*)+)/#.wordBoundaryKind(.simple))
         let written = lists.flatMap { $0.1.matches(of: #/"([^"]*)"|'([^'"]*)'/#).map { $0.1 ?? $0.2 ?? "" } }
-        let isUnknown = written.isEmpty || lists.contains { $0.1.replacing(#/"[^"]*"|'[^']*'/#, with: "").contains(Self.gap) }
+        let isUnknown =
+            written.isEmpty || lists.contains { $0.1.replacing(#/"[^"]*"|'[^']*'/#, with: "").contains(Self.gap) }
         topics = Set(written.map(Self.filter(covering:)) + (isUnknown ? ["#"] : []))
             .filter { !$0.hasPrefix("$events") }.sorted()
     }

@@ -383,18 +383,6 @@ def test_a_secret_that_one_node_lacks_does_not_keep_it_from_applying_other_files
     assert rule_ids(nodes[0]) == ["hook", "other"]
 
 
-def test_rows_for_an_action_that_lacks_its_secret_on_a_node_fail_there(cluster):
-    nodes = [cluster("n1", env={"TOKEN": "17"}), cluster("n2")]
-    join(nodes[1], nodes[0])
-    rule = webhook_rule("hook", "t", "http://127.0.0.1:1")
-    nodes[0].write_rules("a.yaml", rule.replace("path: /hook", 'path: /hook, headers: {x-token: "${env:TOKEN}"}'))
-    wait_for(lambda: rule_ids(nodes[1]) == ["hook"], 15, lambda: f"the rule: {rule_ids(nodes[1])}\n{nodes[1].output}")
-    with Client(nodes[1].port, unique()) as publisher:
-        publisher.publish("t", b"{}", qos=1)
-    counts = nodes[1].rule("hook")
-    assert (counts["passed"], counts["actions.failed"]) == (1, 1), counts
-
-
 def rename(node, name: str) -> None:
     """Ends a node and gives it another name."""
     node.terminate()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from support.cluster import alarms, cores, rule_ids
+from support.cluster import cores, rule_ids
 from support.rule_texts import webhook_rule
 from support.sizes import size
 from support.waiting import wait_for
@@ -85,7 +85,7 @@ def test_rows_wait_on_a_node_that_cannot_run_their_changed_action(cluster, clien
     publish(client(other, "p"), "h/a", 50)
     option = {"file": "ssl: {cacertfile: /proc/self/cwd/ca.pem}", "variable": 'headers: {x-token: "${env:TOKEN}"}'}[lacks]
     first.write_rules("r.yaml", rule.replace("      url:", f"      {option}\n      url:"))
-    wait_for(lambda: "rules_incomplete" in alarms(other) and not other.ask("sinks list"), 45, "the sink to stop")
+    wait_for(lambda: "cannot run the action" in str(other.ask("sinks list")), 45, "the sink to stop")
     first.write_rules("r.yaml", rule)
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")

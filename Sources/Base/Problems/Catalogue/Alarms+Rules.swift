@@ -57,7 +57,8 @@ extension Alarms {
                 "另一个节点无法运行某条规则或某个动作，例如缺少环境变量或文件。请在该节点上修复。"
             )
         ) {
-            Wording(subject: $0.node, details: ["node": .text($0.node)], cause: $0.cause, next: Self.provideMissingValue)
+            Wording(
+                subject: $0.node, details: ["node": .text($0.node)], cause: $0.cause, next: Self.provideMissingValue)
         }
 
         package let notLoaded = AlarmType<RuleFileRefusal>(

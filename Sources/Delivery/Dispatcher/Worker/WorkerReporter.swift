@@ -94,8 +94,7 @@ struct WorkerReporter {
     }
 
     /// - Returns: when to be called again.
-    mutating func publish(_ run: DeliveryRun?, probed: ProbeResult?, heldSince: Int64, _ now: Int64) -> Int64
-    {
+    mutating func publish(_ run: DeliveryRun?, probed: ProbeResult?, heldSince: Int64, _ now: Int64) -> Int64 {
         if let run { collect(run, now) }
         var hasNewProblems = losses.update(
             heldSince: heldSince, reason: lastFailure ?? connection.reason, now: now, logger)
@@ -129,7 +128,8 @@ struct WorkerReporter {
         }
         // A row becomes stuck, and a destination failing, by time alone.
         let review =
-            isIdle ? failureExpiry : !reviews ? nextReview : run?.scheduler.waiting.isEmpty == false ? now + .second : .max
+            isIdle
+            ? failureExpiry : !reviews ? nextReview : run?.scheduler.waiting.isEmpty == false ? now + .second : .max
         return min(losses.due ?? .max, replies.due, unaffected.due, review)
     }
 

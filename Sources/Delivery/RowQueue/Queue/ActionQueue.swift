@@ -258,7 +258,8 @@ package final class ActionQueue: Sendable {
 
     /// Whether rows that must be replicated cannot be at present, or would overtake local rows that cannot be read.
     package var refusesRows: Bool {
-        isSharedLogRefusing || (flags.contains(.moveStalled) || isUnlisted) && logs.shared.conditions.contains(.replicated)
+        isSharedLogRefusing
+            || (flags.contains(.moveStalled) || isUnlisted) && logs.shared.conditions.contains(.replicated)
     }
 
     /// Whether a row that must be replicated would overtake local rows, which are on their way.

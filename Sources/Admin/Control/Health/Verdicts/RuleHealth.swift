@@ -140,7 +140,8 @@ private struct RuleVerdict {
     private func problem(_ action: (id: String, health: Health)) -> Health? {
         let reason: HealthReason
         switch action.health.state {
-        case .failing: reason = action.health.reason == HealthReason.cannotStart.rawValue ? .actionMissing : .actionFailing
+        case .failing:
+            reason = action.health.reason == HealthReason.cannotStart.rawValue ? .actionMissing : .actionFailing
         case .degraded: reason = .actionDegraded
         case .paused: reason = .actionPaused
         case .unknown: reason = .actionUnknown
