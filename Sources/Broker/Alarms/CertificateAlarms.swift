@@ -79,7 +79,9 @@ package final class CertificateAlarms: Sendable {
         case .file(let path), .copy(let path):
             var file = next[path] ?? last[path]
             if case let version = FileVersion(path), version != file?.version {
-                file = (version, (try? TLSFile(path).validities()) ?? file?.validities ?? [])
+                // A copy is emptied when the node is no longer to watch the proxy's certificate.
+                let previous: [Validity] = if case .copy = user.certificates { [] } else { file?.validities ?? [] }
+                file = (version, (try? TLSFile(path).validities()) ?? previous)
             }
             next[path] = file
             return file?.validities ?? []

@@ -12,6 +12,7 @@ struct InitCommand: ParsableCommand {
             sluice init
             sluice init --name <host> [--core <host> ...] [--replicant <host> ...] [--nginx <address>] [<options>]
             sluice init add [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
+            sluice init remove [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
             sluice init renew [--name <host> ...] [--drop-name <host> ...] [--cert <file> --key <file>] [--dir <dir>]
             """,
         discussion: """
@@ -22,9 +23,9 @@ struct InitCommand: ParsableCommand {
             Exit codes: 0 written; 1 a file is unusable or in the way, and nothing was written; 2 usage.
             """)
 
-    enum Action: String, CaseIterable, ExpressibleByArgument { case add, renew }
+    enum Action: String, CaseIterable, ExpressibleByArgument { case add, remove, renew }
 
-    @Argument(help: "Add nodes to an existing setup, or renew the certificate that its clients see.")
+    @Argument(help: "Add nodes to an existing setup, remove nodes, or renew the certificate that its clients see.")
     var action: Action?
     @Option(help: host("A host name or IP address that devices and browsers connect to. renew adds it to the others."))
     var name: [String] = []
@@ -43,6 +44,11 @@ struct InitCommand: ParsableCommand {
     var dir: String?
     @Flag(help: "Also accept MQTT without TLS from the network, which exposes passwords.") var plainMqtt = false
     @Flag(help: "Run each part in its folder, without systemd or root.") var noService = false
+    @Flag(help: "Archive the devices' messages for 7 days, up to 5GB, to trace lost ones.") var archive = false
+    @Option(
+        help: ArgumentHelp("The absolute path of the nodes' data. Default: /var/lib/sluice, or with --no-service the node's folder.", valueName: "dir"),
+        completion: .directory)
+    var dataDir: String?
     @Option(help: file("The path of sluice on the nodes. Default: this program's."), completion: .file())
     var program: String?
     @Option(help: ArgumentHelp("The only IP address on which clients are accepted.", valueName: "address"))
@@ -66,6 +72,7 @@ struct InitCommand: ParsableCommand {
     private func write() throws -> SetupReport {
         switch action {
         case .add: return try SetupRun.add(request)
+        case .remove: return try SetupRun.remove(request)
         case .renew: return try SetupRun.renew(request)
         case nil:
             guard dropName.isEmpty else {
@@ -91,6 +98,8 @@ struct InitCommand: ParsableCommand {
         request.authorityFile = ca
         request.allowsPlainMQTT = plainMqtt
         request.omitsService = noService
+        request.hasArchive = archive
+        request.dataDirectory = dataDir
         request.program = program
         request.bind = bind
         let ports: [SetupPort: Int?] = [

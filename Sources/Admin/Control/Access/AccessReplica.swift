@@ -12,6 +12,9 @@ import Mesh
 ///
 /// `@unchecked Sendable`: the mutable state is confined to the follower's queue.
 final class AccessReplica: @unchecked Sendable {
+    /// Users are committed and applied last, so that a client that can log in meets the cluster's access rules.
+    private static let order = MetaTableName.allCases.filter { $0 != .users } + [.users]
+
     private let node: BrokerNode
     private let access: AccessControl
     private let follower: StateFollower
@@ -98,7 +101,7 @@ final class AccessReplica: @unchecked Sendable {
 
     /// The tables that exist at the state's feature level and that nobody has contributed yet.
     private func missingTables(in state: MetaState) -> [MetaTableName] {
-        MetaTableName.allCases.filter { $0.featureLevel <= state.featureLevel && state.tables[$0]?.entries[[]] == nil }
+        Self.order.filter { $0.featureLevel <= state.featureLevel && state.tables[$0]?.entries[[]] == nil }
     }
 
     // MARK: Committed changes
@@ -113,7 +116,7 @@ final class AccessReplica: @unchecked Sendable {
             completed = origin == nil ? [] : [.users]
         }
         guard follower.isMember(in: state) else { return }
-        for name in MetaTableName.allCases {
+        for name in Self.order {
             if let table = state.tables[name], table.entries[[]] != nil { take(name, table) }
         }
         complete(access.users, .users) { [access] in

@@ -5,6 +5,8 @@ struct PlanCheck {
     /// The most nodes that a cluster can link.
     private static let maxNodes = 64
     private static let maxNames = 100
+    /// Leaves room for a node's folder and `sluice.sock` in the 107 bytes of a socket's path.
+    private static let maxDataDirectoryBytes = 88
 
     let plan: SetupPlan
 
@@ -17,6 +19,7 @@ struct PlanCheck {
         try checkNodes()
         try checkNginx()
         try checkPorts()
+        try checkDataDirectory()
         try Self.check(program: plan.program, isService: plan.hasService)
     }
 
@@ -46,6 +49,23 @@ struct PlanCheck {
                 "The path of sluice must be absolute, without quotes, backslashes, $ or control characters: \(program)\n"
                     + "Name another with --program.")
         }
+    }
+
+    private func checkDataDirectory() throws {
+        guard let path = plan.dataDirectory else { return }
+        // YAML, systemd and the shell each give other characters a meaning.
+        let isPlain = path.allSatisfy { $0.isLetter || $0.isNumber || "/._+-".contains($0) }
+        let parts = path.split(separator: "/")
+        try require(
+            path.hasPrefix("/") && isPlain && !parts.isEmpty && !parts.contains { $0 == "." || $0 == ".." },
+            "--data-dir needs the absolute path of a folder, of letters, digits and /._+-, such as /data/sluice.")
+        try require(
+            path.utf8.count <= Self.maxDataDirectoryBytes,
+            "--data-dir may have at most \(Self.maxDataDirectoryBytes) bytes, because the node's socket is in it.")
+        try require(
+            !plan.hasService || !ServiceUnit.hides(path + "/"),
+            "The service cannot use --data-dir \(path), because it sees no home or temporary folders. "
+                + "Choose another, such as /data/sluice.")
     }
 
     private func checkNodes() throws {

@@ -37,6 +37,9 @@ struct SetupPlan: Codable {
     static let tarballFolder = "/opt/sluice"
     static let tarballProgram = tarballFolder + "/bin/sluice"
 
+    /// The service's `StateDirectory`.
+    static let stateDirectory = "/var/lib/sluice"
+
     /// Tells this setup's installed files from those of another.
     let id: UInt32
     /// What clients connect to. Printed commands use the first.
@@ -52,12 +55,18 @@ struct SetupPlan: Codable {
     let hasService: Bool
     /// The absolute path of `sluice` on the nodes.
     let program: String
+    /// Absolute; nil for the default.
+    let dataDirectory: String?
+    /// Nil in a setup of 0.4, whose nodes each have the access rules in `sluice.yaml`. So must its new nodes.
+    let seedsAccessRules: Bool?
+    /// The highest number of a removed node. No later node gets that node's name.
+    private var lastRemoved: Int?
 
     var isCluster: Bool { nodes.first?.role != .single }
     var hasNginx: Bool { !nginx.isEmpty }
     var cores: [Node] { nodes.filter { $0.role == .core } }
     var tag: String { String(id, radix: 16) }
-    /// Whether the core nodes' alarms cover nginx's certificate. That of a public CA is usually replaced by a job on
+    /// Whether the nodes' alarms cover nginx's certificate. That of a public CA is usually replaced by a job on
     /// nginx's machine alone, which would leave the nodes with an old copy and a false alarm.
     var watchesNginxCertificate: Bool { hasNginx && issuer != .publicAuthority }
 
@@ -80,21 +89,53 @@ struct SetupPlan: Codable {
         hasService = !request.omitsService
         let copiesTarball = !request.omitsService && ThisMachine.hiddenTarball != nil
         program = try request.program ?? (copiesTarball ? Self.tarballProgram : ThisMachine.program())
+        dataDirectory = request.dataDirectory.map { path in
+            path.hasPrefix("/") ? "/" + path.split(separator: "/").joined(separator: "/") : path
+        }
+        seedsAccessRules = true
         if try add(request).isEmpty { nodes = [Node(number: 1, role: .single, host: SetupHost.loopback[0])] }
     }
 
     /// - Returns: the request's nodes.
     mutating func add(_ request: SetupRequest) throws -> [Node] {
         let known = nodes.count
-        for (role, items) in [(Node.Role.core, request.cores), (.replicant, request.replicants)] {
-            for host in try SetupRequest.hosts(items) {
-                // A node that is given by name listens on all addresses, which `localhost` does not ask for.
-                let host = host.description == "localhost" ? SetupHost.loopback[0] : host
-                nodes.append(Node(number: (nodes.map(\.number).max() ?? 0) + 1, role: role, host: host))
-            }
+        for (role, host) in try Self.hosts(of: request) {
+            let last = max(nodes.map(\.number).max() ?? 0, lastRemoved ?? 0)
+            nodes.append(Node(number: last + 1, role: role, host: host))
         }
         return Array(nodes[known...])
     }
+
+    /// - Returns: the request's nodes.
+    mutating func remove(_ request: SetupRequest) throws -> [Node] {
+        var removed: [Node] = []
+        for (role, host) in try Self.hosts(of: request) {
+            guard let index = nodes.firstIndex(where: { $0.role == role && $0.host == host }) else {
+                let known = nodes.map { "--\($0.role.rawValue) \($0.host)" }.joined(separator: ", ")
+                throw SetupError.usage("--\(role.rawValue) \(host) is not among this setup's nodes: \(known).")
+            }
+            lastRemoved = max(lastRemoved ?? 0, nodes[index].number)
+            removed.append(nodes.remove(at: index))
+        }
+        guard !cores.isEmpty else { throw SetupError.usage("A cluster needs a core node. Add another one first.") }
+        return removed
+    }
+
+    private static func hosts(of request: SetupRequest) throws -> [(Node.Role, SetupHost)] {
+        try [(Node.Role.core, request.cores), (.replicant, request.replicants)].flatMap { role, items in
+            // A node that is given by name listens on all addresses, which `localhost` does not ask for.
+            try SetupRequest.hosts(items).map { (role, $0.description == "localhost" ? SetupHost.loopback[0] : $0) }
+        }
+    }
+
+    /// Nodes on loopback share a machine, so each has a folder below the given one, unless it is the machine's service.
+    func dataDirectory(of node: Node) -> String {
+        guard let dataDirectory else { return hasService ? Self.stateDirectory : "data" }
+        return isCluster && node.host.isLoopback && !hasService ? "\(dataDirectory)/\(node.label)" : dataDirectory
+    }
+
+    /// The service's data directory, if systemd does not create it.
+    var ownDataDirectory: String? { dataDirectory == Self.stateDirectory ? nil : dataDirectory }
 
     /// A name goes only on request, since each client that uses it would fail at its next connection.
     mutating func changeNames(_ request: SetupRequest) throws {

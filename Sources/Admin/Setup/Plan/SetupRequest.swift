@@ -14,7 +14,9 @@ package struct SetupRequest {
     package var authorityFile: String?
     package var allowsPlainMQTT = false
     package var omitsService = false
+    package var hasArchive = false
     package var program: String?
+    package var dataDirectory: String?
     package var bind: String?
     package var ports: [SetupPort: Int] = [:]
 
@@ -34,6 +36,7 @@ package struct SetupRequest {
             "--nginx": !nginx.isEmpty, "--cert": certificateFile != nil, "--key": keyFile != nil,
             "--ca": authorityFile != nil, "--plain-mqtt": allowsPlainMQTT, "--no-service": omitsService,
             "--program": program != nil, "--bind": bind != nil, "--drop-name": !droppedNames.isEmpty,
+            "--archive": hasArchive, "--data-dir": dataDirectory != nil,
         ]
         let options = given.filter(\.value).map(\.key) + ports.keys.map(\.option)
         guard let other = options.filter({ !allowed.contains($0) }).min() else { return }

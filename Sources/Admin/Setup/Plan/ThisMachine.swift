@@ -23,6 +23,11 @@ enum ThisMachine {
         return String(launcher.dropLast(suffix.count))
     }
 
+    /// The unpacked tarball from which this program runs, if its folder is known to hold no other programs.
+    static var movableTarball: String? {
+        launcher == SetupPlan.tarballProgram ? SetupPlan.tarballFolder : hiddenTarball
+    }
+
     private static var launcher: String? {
         getenv("_SLUICE_COMMAND").flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
     }

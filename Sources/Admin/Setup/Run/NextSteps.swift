@@ -21,21 +21,44 @@ struct NextSteps {
 
     static func day(_ seconds: Int64) -> Substring { Validity.text(ofSeconds: seconds).prefix(10) }
 
-    func afterCreating(until end: Int64) -> [SetupReport.Step] {
-        let starts: [Step?] = [firewall, copyTarball, start(plan.nodes), plan.hasNginx ? startNginx : nil]
-        return starts.compactMap { $0 } + [check, dashboard, connect, keep(until: end)]
+    func afterCreating(until end: Int64, hasArchive: Bool) -> [SetupReport.Step] {
+        let starts: [Step?] = [firewall, installProgram(on: plan.nodes), start(plan.nodes), plan.hasNginx ? startNginx : nil]
+        return starts.compactMap { $0 } + [check, dashboard, connect, rules(hasArchive), keep(until: end)]
     }
 
     /// The check precedes nginx, so that no client reaches a node whose access rules differ.
     func afterAdding(_ nodes: [SetupPlan.Node]) -> [SetupReport.Step] {
-        [firewall, carryEdits(to: nodes), start(nodes), check]
+        [firewall, installProgram(on: nodes), carryEdits(to: nodes), start(nodes), check].compactMap { $0 }
             + (plan.hasNginx ? [reloadNginx("If all is well, give nginx the new list of nodes.")] : [])
+    }
+
+    /// nginx comes first, so that the nodes' clients reconnect to others.
+    /// - Parameter previous: has the nodes' folders.
+    func afterRemoving(_ nodes: [SetupPlan.Node], movedTo previous: String) -> [SetupReport.Step] {
+        let commands = nodes.flatMap { node -> [String] in
+            let isCore = node.role == .core
+            guard plan.hasService else {
+                let config = "\(previous)/\(node.label)/sluice.yaml".shellWord
+                return ["\(program.shellWord) \(isCore ? "ctl cluster leave --stop" : "stop") --config \(config)"]
+            }
+            let disable = run("\(sudo)systemctl disable --now sluice", on: node.host)
+            return (isCore ? [sluice("ctl cluster leave --stop", on: node)] : []) + [disable]
+        }
+        let leave = Step(
+            id: "leave",
+            text: """
+                Take \(nodes.map(\.label).joined(separator: ", ")) out of the cluster.
+                For a node that is lost, run on another instead: sluice ctl cluster force-leave \(nodes[0].name)
+                """, commands: commands)
+        let erase = Step(
+            id: "erase", text: "Erase the configuration and data of a removed node: its cookie and key remain valid.")
+        return (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [leave, check, erase]
     }
 
     /// - Parameter watchers: the nodes whose copy of nginx's certificate has changed.
     func afterRenewing(watchers: [SetupPlan.Node]) -> [SetupReport.Step] {
         guard plan.hasNginx else { return [reload(plan.nodes, "Load the certificate. Clients stay connected.")] }
-        let copies = reload(watchers, "Then update the core nodes, whose alarm about the expiry uses a copy of it.")
+        let copies = reload(watchers, "Then update the nodes, whose alarm about the expiry uses a copy of it.")
         return [reloadNginx("Give nginx the certificate.")] + (watchers.isEmpty ? [] : [copies])
     }
 
@@ -54,20 +77,36 @@ struct NextSteps {
         return Step(id: "firewall", text: lines.joined(separator: "\n"))
     }
 
-    /// Only the tarball's own folders, since the setup may be beside them.
-    private var copyTarball: Step? {
-        guard let top = ThisMachine.hiddenTarball, plan.program == SetupPlan.tarballProgram,
-            access(plan.program, F_OK) != 0, plan.nodes.contains(where: { ThisMachine.has($0.host) })
-        else { return nil }
+    /// Only the tarball's own folders are copied, since the setup may be beside them. An installed Sluice stays.
+    private func installProgram(on nodes: [SetupPlan.Node]) -> Step? {
+        let remote = nodes.map(\.host).filter { !ThisMachine.has($0) }
+        guard let top = ThisMachine.movableTarball, plan.hasService, plan.program == SetupPlan.tarballProgram else {
+            let text = """
+                Install this version of Sluice at \(program) on \(remote.map(\.description).joined(separator: ", ")).
+                Use the Debian package (apt install ./sluice_*.deb), or the tarball, as in docs/guide/install.md. Do not start it yet.
+                """
+            return remote.isEmpty ? nil : Step(id: "program", text: text)
+        }
         let target = SetupPlan.tarballFolder
-        let parts = ["bin", "lib", "share"].map { "\(top)/\($0)".shellWord }.joined(separator: " ")
-        let commands = [
-            "mkdir -p \(target)", "cp -R \(parts) \(target)", "chmod -R a+rX \(target)",
-            "ln -s \(plan.program) /usr/bin/sluice",
-        ]
-        return Step(
-            id: "program", text: "Copy Sluice to \(target), because the service sees no home or temporary folders.",
-            commands: commands.map { sudo + $0 })
+        func copy(from source: String) -> [String] {
+            let parts = ["bin", "lib", "share"].map { "\(source)/\($0)".shellWord }.joined(separator: " ")
+            return [
+                "mkdir -p \(target)", "cp -R \(parts) \(target)", "chmod -R a+rX \(target)",
+                "ln -s \(plan.program) /usr/bin/sluice",
+            ].map { sudo + $0 }
+        }
+        var commands = remote.count < nodes.count && access(plan.program, F_OK) != 0 ? copy(from: top) : []
+        for host in remote {
+            let stage = "sluice-program"
+            let unpack = "rm -rf \(stage) && mkdir \(stage) && tar -xzf - -C \(stage)"
+            let install = copy(from: stage).joined(separator: " && ")
+            commands += [
+                "tar -czf - -C \(top.shellWord) bin lib share | ssh \(host) \(unpack.shellWord)",
+                run("{ [ -e \(plan.program) ] || { \(install); }; } && rm -r \(stage)", on: host),
+            ]
+        }
+        let text = "Copy Sluice to \(target) on each server. The service sees no home or temporary folders."
+        return commands.isEmpty ? nil : Step(id: "program", text: text, commands: commands)
     }
 
     private func carryEdits(to nodes: [SetupPlan.Node]) -> Step {
@@ -79,7 +118,8 @@ struct NextSteps {
             id: "edits",
             text: """
                 A new sluice.yaml has none of your edits. Copy them into it, above all those of authentication and authorization:
-                without them, the new node may allow what the others deny. Changes from the dashboard and sluice ctl need no copy.
+                without them, the new node may allow what the others deny. Changes and secrets from the dashboard and sluice ctl need no copy.
+                Also copy the files that rules read as ${file:…}\(plan.hasService ? ", and the lines of /etc/sluice/sluice.env into the new folder's sluice.env" : "").
                 This shows the differences from \(old.label). Names, addresses and the first users differ in any case.
                 """,
             commands: nodes.map { "\(source) | diff - \(word("\($0.label)/sluice.yaml"))" })
@@ -100,7 +140,7 @@ struct NextSteps {
         }
         let text =
             plan.isCluster
-            ? "Install and start the services.\(joining)\nEach machine needs Sluice at \(program)."
+            ? "Install and start the services.\(joining)"
             : "Install and start the service. For another machine, copy the folder \(folder[nodes[0].label]) there."
         let argument = program == plan.program ? "" : " " + program
         return Step(id: "start", text: text, commands: nodes.flatMap { install($0.label, on: $0.host, argument) })
@@ -130,8 +170,11 @@ struct NextSteps {
             plan.issuer == .privateAuthority
             ? "\nThe browser warns until you import \(folder[SetupFiles.clientAuthority]) as a certificate authority."
             : ""
+        let trial =
+            plan.hasService
+            ? "\nIf Sluice has run on the server and has an administrator already, that login stays instead." : ""
         return Step(
-            id: "dashboard", text: "Open \(plan.dashboardURL) and log in as admin.\(trust)\nThe password:",
+            id: "dashboard", text: "Open \(plan.dashboardURL) and log in as admin.\(trust)\(trial)\nThe password:",
             commands: ["cat \(word(SetupFiles.password(of: "admin")))"])
     }
 
@@ -152,6 +195,21 @@ struct NextSteps {
                 command("mosquitto_pub", "-u \(device) -t devices/\(device)/hello -m hello -q 1 -r"),
                 command("mosquitto_sub", "-u \(application) -t 'devices/#' -v -C 1"),
             ])
+    }
+
+    private func rules(_ hasArchive: Bool) -> Step {
+        let node = plan.nodes[0]
+        let place = plan.hasService ? "/etc/sluice/" : folder["\(node.label)/"]
+        var lines = [
+            "Create rules in the dashboard, or as files in \(place)rules.",
+            "Store their passwords with sluice ctl secrets set NAME, and write ${secret:NAME}\(plan.isCluster ? ", which works on all nodes" : "").",
+        ]
+        if plan.hasService { lines.append("${env:NAME} comes from each server's own /etc/sluice/sluice.env.") }
+        lines.append(
+            hasArchive
+                ? "\(place)\(SetupFiles.archive)\(plan.isCluster ? " on \(node.label)" : "") records the devices' messages. To search them: sluice archive query --since 1h"
+                : "No messages are recorded. To trace a lost one later, create an archive in the dashboard.")
+        return Step(id: "secrets", text: lines.joined(separator: "\n"))
     }
 
     private func keep(until end: Int64) -> Step {
@@ -201,7 +259,10 @@ struct NextSteps {
     private func sluice(_ arguments: String, on node: SetupPlan.Node) -> String {
         let command = "\(program.shellWord) \(arguments) --config "
         guard plan.hasService else { return command + word("\(node.label)/sluice.yaml") }
-        let installed = sudo + command + "/etc/sluice/sluice.yaml"
-        return ThisMachine.has(node.host) ? installed : "ssh -t \(node.host) \(installed.shellWord)"
+        return run(sudo + command + "/etc/sluice/sluice.yaml", on: node.host)
+    }
+
+    private func run(_ command: String, on host: SetupHost) -> String {
+        ThisMachine.has(host) ? command : "ssh -t \(host) \(command.shellWord)"
     }
 }

@@ -23,6 +23,9 @@ package struct SetupDialogue {
         if !request.allowsPlainMQTT {
             request.allowsPlainMQTT = try confirm("Also accept MQTT without TLS, which exposes passwords?", false)
         }
+        if !request.hasArchive {
+            request.hasArchive = try confirm("Archive the devices' messages for 7 days, to trace lost ones?", false)
+        }
         if !request.omitsService { request.omitsService = try !confirm("Run it as a systemd service?", true) }
         if request.folder == nil {
             request.folder = try ask("Folder to write", SetupRequest.defaultFolder) { answer in
@@ -37,7 +40,7 @@ package struct SetupDialogue {
     private mutating func askForNodes() throws {
         let hasClusterOptions = !request.replicants.isEmpty || !request.nginx.isEmpty
         guard try hasClusterOptions || confirm("Set up a cluster instead of a single node?", false) else { return }
-        say("Core nodes store the data; three survive the loss of one. Replicants only serve clients.\n")
+        say("Core nodes store the data; three survive the loss of one. Replicants add capacity for clients and rules.\n")
         try askForHosts("Addresses or host names of the core nodes, separated by spaces", nil, \.cores)
         if request.replicants.isEmpty {
             try askForHosts("Addresses or host names of the replicants", "none", \.replicants)

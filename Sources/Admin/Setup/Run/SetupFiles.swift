@@ -15,6 +15,10 @@ struct SetupFiles {
     static let authorityKey = "private/ca.key"
     static let cookie = "private/cookie"
 
+    /// In the folder of the first core node only, since an edit of another copy would not be applied.
+    static let archive = "rules/device-archive.yaml"
+    static let gitignore = SetupFile(".gitignore", "# This folder has private keys and passwords.\n*\n".utf8)
+
     static func password(of user: String) -> String { "private/\(user).password" }
 
     let plan: SetupPlan
@@ -46,12 +50,14 @@ struct SetupFiles {
         if let firstUsers {
             files += [
                 .secret("\(folder)/secrets/users.json", firstUsers.seed.utf8),
+                .secret("\(folder)/secrets/acl.json", NodeConfigurationText.accessRules.utf8),
                 .secret("\(folder)/secrets/admin.password", (firstUsers.administrator + "\n").utf8),
             ]
         }
         guard plan.hasService else { return files }
         return files + [
             SetupFile("\(folder)/sluice.service", ServiceUnit.node(plan).utf8),
+            .secret("\(folder)/sluice.env", ServiceUnit.environment.utf8),
             SetupFile("\(folder)/install.sh", InstallScript.node(configuration).utf8, mode: 0o755),
         ]
     }
@@ -84,22 +90,45 @@ struct SetupFiles {
         }
     }
 
-    /// A node raises alarms for all certificates of a chain, and a verifier ignores one that it does not need. So a copy of
-    /// nginx's after the node's own brings the alarm, and its expiry stops nothing on the node. [ADR-0058]
-    /// - Parameter pending: files that are about to be written to the folder.
-    func proxiedCertificates(of nodes: [SetupPlan.Node], pending: [SetupFile], in folder: SetupFolder) throws
-        -> [SetupFile]
-    {
+    /// The copies of nginx's certificate for these new nodes, which show and watch its expiry; none without nginx.
+    /// - Parameter chain: returns nginx's certificates.
+    func publicCertificates(for nodes: [SetupPlan.Node], chain: () throws -> [UInt8]) rethrows -> [SetupFile] {
         guard plan.hasNginx else { return [] }
-        func read(_ path: String) throws -> [UInt8] {
-            try pending.first { $0.path == path }?.bytes ?? OpenSSL.read(folder[path])
+        let copy = plan.watchesNginxCertificate ? Array(Self.copyNote.utf8) + (try chain()) : []
+        return nodes.map { SetupFile("\($0.label)/\(NodeConfigurationText.publicCertificate)", copy) }
+    }
+
+    /// The copies that a node's folder has, renewed. A core node of 0.4 has one after its own certificate, in the
+    /// dashboard's chain.
+    func renewedCopies(of chain: [UInt8], on node: SetupPlan.Node, in folder: SetupFolder) throws -> [SetupFile] {
+        let combined = "\(node.label)/tls/node-and-nginx.pem"
+        return try publicCertificates(for: [node]) { chain }.flatMap { copy -> [SetupFile] in
+            let own = folder.has(copy.path) ? [copy] : []
+            guard folder.has(combined) else { return own }
+            return own + [SetupFile(combined, try OpenSSL.read(folder["\(node.label)/tls/node.pem"]) + copy.bytes)]
         }
-        let note = "# A copy of the certificate that clients see at nginx. To renew that, run: sluice init renew\n"
-        let copy = plan.watchesNginxCertificate ? Array(note.utf8) + (try read("nginx/tls/server.pem")) : []
-        return try nodes.filter { $0.role == .core }.map { node in
-            let own = try read("\(node.label)/tls/node.pem")
-            return SetupFile("\(node.label)/\(NodeConfigurationText.proxiedCertificates)", own + copy)
+    }
+
+    private static let copyNote = "# The certificate that clients see at nginx. To renew it, run: sluice init renew\n"
+
+    /// The stored configurations with the plan's core nodes as their seeds, so that a replaced server finds the cluster
+    /// and creates no second one. Other edits stay.
+    /// - Returns: also the nodes whose seeds are not those of the `old` plan, and are left as they are.
+    func updatedSeeds(from old: SetupPlan, in folder: SetupFolder) throws -> (files: [SetupFile], skipped: [String]) {
+        let (before, after) = (NodeConfigurationText.seeds(old) + "\n", NodeConfigurationText.seeds(plan) + "\n")
+        guard before != after else { return ([], []) }
+        var result: (files: [SetupFile], skipped: [String]) = ([], [])
+        for node in plan.nodes where old.nodes.contains(node) {
+            let path = "\(node.label)/sluice.yaml"
+            var bytes = folder.has(path) ? try OpenSSL.read(folder[path]) : []
+            guard let range = bytes.firstRange(of: Array(before.utf8)) else {
+                result.skipped.append(node.label)
+                continue
+            }
+            bytes.replaceSubrange(range, with: after.utf8)
+            result.files.append(SetupFile(path, bytes))
         }
+        return result
     }
 
     /// Loads each node's configuration as the node would, from the bytes that are about to be written.

@@ -51,6 +51,8 @@ final class SetupFolder {
 
     subscript(file: String) -> String { "\(path)/\(file)" }
 
+    func has(_ file: String) -> Bool { Self.kind(of: self[file]) != nil }
+
     /// - Throws: unless the path is free, or an empty folder.
     func requireUnused() throws {
         guard let kind = Self.kind(of: path) else { return }
@@ -65,7 +67,7 @@ final class SetupFolder {
         let isSetup = Self.kind(of: self[SetupFiles.plan]) != nil
         throw SetupError(
             isSetup
-                ? "\(path) has a setup already. Use sluice init add or sluice init renew, or choose another folder with --dir."
+                ? "\(path) has a setup already. Use sluice init add, remove or renew, or choose another folder with --dir."
                 : "\(path) is not empty. Choose another folder with --dir.")
     }
 
@@ -84,14 +86,18 @@ final class SetupFolder {
             try makeFolders(path)
             try acquire()
             try requireUnused()
-            _ = try put(files, replacing: [])
+            _ = try put(files, replacing: [], removing: [])
         }
     }
 
-    /// - Parameter replacing: files that take the place of earlier ones, after the others.
-    /// - Returns: the folder to which those were moved.
-    func update(adding files: [SetupFile], replacing: [SetupFile]) throws -> String {
-        try transaction { try put(files, replacing: replacing) }
+    /// Also adds the `.gitignore` that a setup of 0.4 lacks.
+    /// - Parameters:
+    ///   - replacing: files that take the place of earlier ones, after the others.
+    ///   - removing: folders.
+    /// - Returns: the folder to which the replaced and removed ones were moved.
+    func update(adding files: [SetupFile], replacing: [SetupFile], removing: [String] = []) throws -> String {
+        let gitignore = has(SetupFiles.gitignore.path) ? [] : [SetupFiles.gitignore]
+        return try transaction { try put(gitignore + files, replacing: replacing, removing: removing) }
     }
 
     private func transaction<Result>(_ body: () throws -> Result) throws -> Result {
@@ -108,7 +114,7 @@ final class SetupFolder {
         }
     }
 
-    private func put(_ new: [SetupFile], replacing: [SetupFile]) throws -> String {
+    private func put(_ new: [SetupFile], replacing: [SetupFile], removing: [String]) throws -> String {
         let (files, staging) = (new + replacing, self[Self.staging])
         guard mkdir(staging, 0o700) == 0 else { throw errno == EEXIST ? interrupted : .system("write to", path) }
         undo.append { rmdir(staging) }
@@ -124,6 +130,10 @@ final class SetupFolder {
                 try move(self[file.path], to: self["\(previous)/\(file.path)"])
             }
             try move("\(staging)/\(index)", to: self[file.path])
+        }
+        for name in removing where has(name) {
+            try makeParents(of: "\(previous)/\(name)")
+            try move(self[name], to: self["\(previous)/\(name)"])
         }
         guard fsync(lock) == 0 || errno == EINVAL, rmdir(staging) == 0 else {
             throw SetupError.system("write to", path)

@@ -27,7 +27,7 @@ package struct SetupReport: Encodable {
         self.summary = summary
         self.folder = folder.path
         nodes = plan.nodes.map { Node(name: $0.name, role: $0.role.rawValue, folder: folder[$0.label]) }
-        urls = plan.urls
+        urls = plan.urls(at: plan.names[0]).merging(["dashboard": plan.dashboardURL]) { $1 }
         self.warnings = warnings
         self.steps = steps
     }
@@ -58,13 +58,13 @@ extension SetupPlan {
 
     var dashboardURL: String { "https://\(names[0].with(port: ports.dashboard))/" }
 
-    var urls: [String: String] {
+    /// Where MQTT clients connect, by scheme.
+    func urls(at name: SetupHost) -> [String: String] {
         var urls = [
-            "mqtts": "mqtts://\(names[0].with(port: ports.mqtts))",
-            "wss": "wss://\(names[0].with(port: ports.wss))/mqtt",
-            "dashboard": dashboardURL,
+            "mqtts": "mqtts://\(name.with(port: ports.mqtts))",
+            "wss": "wss://\(name.with(port: ports.wss))/mqtt",
         ]
-        if allowsPlainMQTT { urls["mqtt"] = "mqtt://\(names[0].with(port: ports.mqtt))" }
+        if allowsPlainMQTT { urls["mqtt"] = "mqtt://\(name.with(port: ports.mqtt))" }
         return urls
     }
 }

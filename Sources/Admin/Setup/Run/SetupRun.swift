@@ -3,7 +3,7 @@ import Cryptography
 import FoundationEssentials
 import Glibc
 
-/// The three things that `sluice init` does. Each checks everything first, and then writes all of its files or none.
+/// The things that `sluice init` does. Each checks everything first, and then writes all of its files or none.
 package enum SetupRun {
     package static func create(_ request: SetupRequest) throws -> SetupReport {
         var plan = try SetupPlan(request)
@@ -22,8 +22,8 @@ package enum SetupRun {
         let cookie = Array((SecureRandom.bytes(count: 32).hexadecimal + "\n").utf8)
         let membership = plan.isCluster ? Membership(authority: authority, cookie: cookie) : nil
         var files =
-            users.files + server.clientFiles + layout.server(server.pair, roots: server.trusted, on: plan.nodes)
-            + layout.nodeLists
+            [SetupFiles.gitignore] + users.files + server.clientFiles + layout.nodeLists
+        files += layout.server(server.pair, roots: server.trusted, on: plan.nodes)
         if plan.isCluster || plan.issuer == .privateAuthority {
             files += [
                 SetupFile(SetupFiles.authority, authority.pair.certificates),
@@ -35,13 +35,16 @@ package enum SetupRun {
         for node in plan.nodes {
             files += try layout.node(node, membership: membership, firstUsers: node.role == .replicant ? nil : users)
         }
-        files += try layout.proxiedCertificates(of: plan.nodes, pending: files, in: folder)
+        files += layout.publicCertificates(for: plan.nodes) { server.pair.certificates }
+        if request.hasArchive {
+            files.append(SetupFile("\(plan.nodes[0].label)/\(SetupFiles.archive)", NodeConfigurationText.archive.utf8))
+        }
         try SetupFiles.validate(files, of: plan.nodes)
 
         let report = SetupReport(
             "Wrote \(folder.path): \(plan.summary).", plan, folder,
             warnings: PlanCheck(plan: plan).warnings + server.warnings,
-            steps: NextSteps(plan, folder).afterCreating(until: server.pair.end))
+            steps: NextSteps(plan, folder).afterCreating(until: server.pair.end, hasArchive: request.hasArchive))
         files += [SetupFile("README.txt", report.text.utf8), try layout.stored()]
         try folder.create(files)
         return report.listing(files)
@@ -63,7 +66,7 @@ package enum SetupRun {
         }
         let certificateOptions = plan.hasNginx || plan.issuer == .privateAuthority ? [] : ["--cert", "--key", "--ca"]
         try request.refuseOptions(of: "add", except: Set(["--core", "--replicant"] + certificateOptions))
-        let loneCore = plan.cores.count == 1 ? plan.cores.first : nil
+        let old = plan
         let nodes = try plan.add(request)
         guard !nodes.isEmpty else { throw SetupError.usage("--core or --replicant is missing: the new node's host.") }
         try PlanCheck(plan: plan).run()
@@ -78,19 +81,54 @@ package enum SetupRun {
             files += layout.server(server.pair, roots: server.trusted, on: nodes)
             warnings += server.warnings
         }
-        if let loneCore, plan.cores.count > 1 {
+        if old.cores.count == 1, plan.cores.count > 1, case let loneCore = old.cores[0] {
             warnings.append(
-                "Copy cluster.static.seeds and expected_cores from a new node's sluice.yaml to that of \(loneCore.label). "
+                "Copy cluster.static.seeds and expected_cores from a new node's sluice.yaml to the installed one of \(loneCore.label). "
                     + "Otherwise \(loneCore.label) would create a second cluster if it lost its disk.")
         }
-        files += try layout.proxiedCertificates(of: nodes, pending: files, in: folder)
+        files += try layout.publicCertificates(for: nodes) { try OpenSSL.read(folder["nginx/tls/server.pem"]) }
         try SetupFiles.validate(files, of: nodes)
-        let replaced = layout.nodeLists + [try layout.stored()]
+        let replaced = try nodeLists(layout, from: old, in: folder, warnings: &warnings)
         let previous = try folder.update(adding: files, replacing: replaced)
         return SetupReport(
             "Added \(nodes.map(\.name).joined(separator: ", ")) to \(folder.path). The replaced files are in \(previous).",
             plan, folder, warnings: warnings, steps: NextSteps(plan, folder).afterAdding(nodes)
         ).listing(files + replaced)
+    }
+
+    /// Takes nodes out of the plan and of nginx's lists. The printed steps take them out of the cluster.
+    package static func remove(_ request: SetupRequest) throws -> SetupReport {
+        try request.refuseOptions(of: "remove", except: ["--core", "--replicant"])
+        let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
+        let old = try load(folder)
+        guard old.isCluster else { throw SetupError("\(folder.path) is for a single node, which cannot be removed.") }
+        var plan = old
+        let nodes = try plan.remove(request)
+        guard !nodes.isEmpty else { throw SetupError.usage("--core or --replicant is missing: the node's host.") }
+        var warnings = PlanCheck(plan: plan).warnings
+        for node in nodes where plan.names.contains(node.host) && !plan.nginx.contains(node.host) {
+            warnings.append("Clients that connect to \(node.host) need another address.")
+        }
+        let replaced = try nodeLists(SetupFiles(plan: plan), from: old, in: folder, warnings: &warnings)
+        let previous = try folder.update(adding: [], replacing: replaced, removing: nodes.map(\.label))
+        return SetupReport(
+            "Removed \(nodes.map(\.name).joined(separator: ", ")) from \(folder.path). The removed and replaced files are in \(previous).",
+            plan, folder, warnings: warnings,
+            steps: NextSteps(plan, folder).afterRemoving(nodes, movedTo: previous)
+        ).listing(replaced)
+    }
+
+    /// The files that list the nodes.
+    private static func nodeLists(
+        _ layout: SetupFiles, from old: SetupPlan, in folder: SetupFolder, warnings: inout [String]
+    ) throws -> [SetupFile] {
+        let seeds = try layout.updatedSeeds(from: old, in: folder)
+        if !seeds.skipped.isEmpty {
+            warnings.append(
+                "List the current core nodes in cluster.static.seeds and expected_cores in the folders of "
+                    + "\(seeds.skipped.joined(separator: ", ")). A replaced server needs them to find the cluster.")
+        }
+        return layout.nodeLists + seeds.files + [try layout.stored()]
     }
 
     /// Replaces the certificate that clients see.
@@ -104,16 +142,22 @@ package enum SetupRun {
         let server = try serverCertificate(request, plan, folder)
         var warnings = server.warnings
         warnings += oldNames.filter { !plan.names.contains($0) }.map {
-            "Clients that connect to \($0) may refuse the new certificate. To undo this, renew with --name \($0)."
+            "Clients that connect to \($0) may refuse the new certificate. To undo this, renew with --name \($0). "
+                + "Otherwise remove it from public_urls in each sluice.yaml."
         }
         if server.issuer != plan.issuer { warnings.append("The certificate has another CA, which clients must trust.") }
         let wasWatched = plan.watchesNginxCertificate
         plan.issuer = server.issuer
-        let watchers = wasWatched || plan.watchesNginxCertificate ? plan.cores : []
 
         let layout = SetupFiles(plan: plan)
         var files = layout.server(server.pair, roots: server.trusted, on: plan.nodes) + server.clientFiles
-        files += try layout.proxiedCertificates(of: watchers, pending: files, in: folder) + [layout.stored()]
+        var watchers: [SetupPlan.Node] = []
+        for node in plan.nodes where wasWatched || plan.watchesNginxCertificate {
+            let copies = try layout.renewedCopies(of: server.pair.certificates, on: node, in: folder)
+            if !copies.isEmpty { watchers.append(node) }
+            files += copies
+        }
+        files.append(try layout.stored())
         let previous = try folder.update(adding: [], replacing: files)
         let names = plan.names.map(\.description).joined(separator: ", ")
         return SetupReport(

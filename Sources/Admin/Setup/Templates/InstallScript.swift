@@ -47,14 +47,18 @@ enum InstallScript {
                 fail "this folder is for the machine with the address \#(node.host), which this one does not have."
             fi
             """#
-        let editsNote = #"""
+        // It takes over no folder that has the files of something else.
+        let dataCheck = #"""
 
-                cat >&2 <<TEXT
-            $config is this folder's copy, without edits that were made on any server.
-            If the other nodes have edited access rules, this one may allow what they deny: repeat the edits, and restart it.
-            Once it has joined, "sluice doctor" compares them.
-            TEXT
+            case $(readlink -m $data)/ in
+            \#(hiddenPatterns)) fail "the service cannot see $(readlink -m $data). Mount the data's disk at $data instead." ;;
+            esac
+            if [ -e $data ] && [ "$(stat -L -c %U $data)" != sluice ] && [ -n "$(ls -A -I lost+found $data)" ]; then
+                fail "$data is not empty. If it has this node's data, run: chown -R sluice: $data"
+            fi
             """#
+        let dataFolder = "\n(umask 022 && install -d -o sluice -g sluice -m 700 $data)"
+        let hasOwnData = plan.ownDataDirectory != nil
         return #"""
             #!/bin/sh
             # Installs \#(node.name) in /etc/sluice, and starts it as the service "sluice".
@@ -63,6 +67,7 @@ enum InstallScript {
             \#(prelude)
             \#(plan.isCluster && node.host.address != nil ? addressCheck : "")
             config=/etc/sluice/sluice.yaml
+            data=\#(plan.dataDirectory(of: node))
             mark=\#(configuration.mark.shellWord)
             is_installed() { grep -qsxF "$mark" $config; }
             is_sample() { dpkg-query -W -f '${Conffiles}' sluice 2>/dev/null | grep -qF "$config $(md5sum <$config | cut -c -32)"; }
@@ -73,6 +78,20 @@ enum InstallScript {
             put_certificates() {
                 for file in tls/*.key; do put sluice 600 "$file" "/etc/sluice/$file"; done
                 for file in tls/*.pem; do put root 644 "$file" "/etc/sluice/$file"; done
+            }
+            # What an earlier run of Sluice has left, such as a trial of the package.
+            report_leftovers() {
+                if grep -qs '"administrator"' $data/accounts.json; then
+                    echo "Warning: the administrators and API keys in $data remain, so this setup's password for admin may not apply."
+                    echo "  Log in as before, or see: sluice ctl admins --help"
+                fi
+                [ ! -e $data/users.json ] || echo "Warning: the MQTT users in $data remain, and this setup adds none. See: sluice ctl users list"
+                [ ! -e $data/acl.json ] || echo "Warning: the access rules in $data remain, and this setup adds none. See: sluice ctl acl list"
+                [ ! -e $data/chains.json ] || echo "Warning: the dashboard's authenticators, authorizers and default permission in $data remain."
+                for file in /etc/sluice/rules/*; do
+                    [ ! -e "$file" ] || [ -e "rules/${file##*/}" ] ||
+                        echo "Warning: $file remains, and its rules will run. If it is a demo rule, delete it."
+                done
             }
             unit_file=/etc/systemd/system/sluice.service
             if is_installed && [ -e $unit_file ] && [ $# = 0 ]; then
@@ -97,19 +116,27 @@ enum InstallScript {
             real=$(readlink -f "$program")
             for path in "$program" "$real"; do
                 case $path in
-                \#(ServiceUnit.hiddenFolders.map { $0 + "/*" }.joined(separator: " | "))) fail "the service cannot see $path. $advice" ;;
+                \#(hiddenPatterns)) fail "the service cannot see $path. $advice" ;;
                 esac
             done
             # A tarball that was moved out of a home folder keeps its SELinux labels, with which systemd cannot run it.
             libraries=${real%/bin/sluice}/lib/sluice
-            if [ -d "$libraries" ] && selinuxenabled 2>/dev/null; then restorecon -R "$real" "$libraries"; fi
+            if [ -d "$libraries" ] && selinuxenabled 2>/dev/null; then restorecon -R "$real" "$libraries"; fi\#(hasOwnData ? dataCheck : "")
 
             # While the package's service runs, its temporary user has the same name.
             systemctl stop sluice 2>/dev/null || true
             getent passwd sluice >/dev/null || useradd --system --user-group --no-create-home --home-dir / --shell /bin/false sluice
             runuser -u sluice -- "$program" --version >/dev/null || fail "the user sluice cannot run $program. $advice"
 
-            install -d -m 755 /etc/sluice /etc/sluice/tls /etc/sluice/secrets /etc/sluice/rules
+            install -d -m 755 /etc/sluice /etc/sluice/tls /etc/sluice/secrets /etc/sluice/rules\#(hasOwnData ? dataFolder : "")
+            # The package's file has only comments. One with variables is never replaced.
+            variables=/etc/sluice/sluice.env
+            has_variables() { grep -qs '^[^#]' "$1"; }
+            if [ ! -e $variables ] || { has_variables sluice.env && ! has_variables $variables; }; then
+                put root 600 sluice.env $variables
+            elif has_variables sluice.env && ! cmp -s sluice.env $variables; then
+                echo "Warning: $variables differs from this folder's sluice.env, and is unchanged." >&2
+            fi
             put_certificates
             # As on CentOS 7 and Ubuntu 18.04. Without @system-service, the filter would refuse nearly every system call.
             if [ "$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')" -lt 239 ]; then
@@ -123,10 +150,10 @@ enum InstallScript {
             if is_installed; then
                 echo "$config is unchanged."
             else
-                [ ! -e /var/lib/sluice/users.json ] || echo "/var/lib/sluice has MQTT users already, so this setup adds none."
+                report_leftovers >&2
                 for file in secrets/*; do put sluice 600 "$file" "/etc/sluice/$file"; done
                 for file in rules/*; do [ ! -f "$file" ] || put root 644 "$file" "/etc/sluice/$file"; done
-                put root 644 sluice.yaml $config\#(plan.isCluster ? editsNote : "")
+                put root 644 sluice.yaml $config
             fi
             start sluice "$program" status --config $config
             check_firewall \#(words(plan.nodePorts))
@@ -208,6 +235,9 @@ enum InstallScript {
 
             """#
     }
+
+    /// For the shell's `case`.
+    private static var hiddenPatterns: String { ServiceUnit.hiddenFolders.map { $0 + "/*" }.joined(separator: " | ") }
 
     private static func words(_ ports: [Int]) -> String { ports.map { "\($0)" }.joined(separator: " ") }
 }

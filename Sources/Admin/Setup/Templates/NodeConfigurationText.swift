@@ -1,18 +1,20 @@
+import NodeConfig
+
 /// A node's `sluice.yaml`.
 struct NodeConfigurationText {
     /// The first MQTT users.
     static let device = "device-1"
     static let application = "app"
-    /// The dashboard's `certfile` on a core node behind nginx.
-    static let proxiedCertificates = "tls/node-and-nginx.pem"
+    /// The listeners' `public_certfile` behind nginx.
+    static let publicCertificate = "tls/public.pem"
 
     let plan: SetupPlan
     let node: SetupPlan.Node
-    /// Whether the node may create the cluster, and so brings its first users.
+    /// Whether the node may create the cluster, and so brings its first users and access rules.
     let hasFirstUsers: Bool
 
     /// The first line, by which `install.sh` knows a file that it has installed.
-    var mark: String { "# Written by sluice init for \(node.name), setup \(plan.tag)." }
+    var mark: String { "\(BrokerConfiguration.setupMark) for \(node.name), setup \(plan.tag)." }
 
     var text: String {
         let sections = [
@@ -28,7 +30,7 @@ struct NodeConfigurationText {
     private var nodeSection: String {
         let membership = """
 
-              # Core nodes store and replicate the data. Replicants only serve clients.
+              # Core nodes store and replicate the data. Replicants store none, but also serve clients and run rules.
               role: \(node.role.rawValue)
               # The secret that all nodes share.
               cookie: "${file:secrets/cookie}"
@@ -37,7 +39,7 @@ struct NodeConfigurationText {
             node:
               # The name must never change.
               name: "\(node.name)"
-              data_dir: \(plan.hasService ? "/var/lib/sluice" : "data")\(plan.isCluster ? membership : "")
+              data_dir: \(plan.dataDirectory(of: node))\(plan.isCluster ? membership : "")
             """
     }
 
@@ -47,10 +49,7 @@ struct NodeConfigurationText {
           listen: \(own(plan.ports.link))
           # A new node joins the cluster of these core nodes. If there is none yet, it waits until all of them are up.
           discovery_strategy: static
-          static:
-            seeds:
-        \(plan.cores.map { "      - \"\($0.label)@\($0.host.with(port: plan.ports.link))\"" }.joined(separator: "\n"))
-          expected_cores: \(plan.cores.count)
+        \(Self.seeds(plan))
           # A node that cannot serve refuses connections, so that clients go to another.
           close_listeners: true
           # Links are encrypted. The other end needs the cookie, and a certificate of this CA.
@@ -58,10 +57,21 @@ struct NodeConfigurationText {
         """
     }
 
+    /// The lines that change with the core nodes.
+    static func seeds(_ plan: SetupPlan) -> String {
+        """
+          static:
+            seeds:
+        \(plan.cores.map { "      - \"\($0.label)@\($0.host.with(port: plan.ports.link))\"" }.joined(separator: "\n"))
+          expected_cores: \(plan.cores.count)
+        """
+    }
+
     private var proxiedListeners: String {
         """
         # Only nginx may connect. It uses TLS, and names each client's address in a PROXY header.
         # If its address changes, change all three lists of proxy_trusted_addresses.
+        # The public_ keys say what clients see at nginx, for the dashboard and the certificate's alarm.
         listeners:
           ssl:
             default:
@@ -69,12 +79,16 @@ struct NodeConfigurationText {
               ssl_options: \(identity)
               proxy_protocol: on
               proxy_trusted_addresses: \(proxies)
+              \(publicURLs("mqtts", "mqtt"))
+              public_certfile: \(Self.publicCertificate)
           wss:
             default:
               bind: \(own(plan.ports.nodeWebSocket))
               ssl_options: \(identity)
               proxy_protocol: on
               proxy_trusted_addresses: \(proxies)
+              \(publicURLs("wss"))
+              public_certfile: \(Self.publicCertificate)
         """
     }
 
@@ -90,16 +104,18 @@ struct NodeConfigurationText {
               ssl:
                 default:
                   bind: \(Self.bind(publicHost, plan.ports.mqtts))
+                  \(publicURLs("mqtts"))
                   ssl_options: \(identity)
               # MQTT over WebSocket with TLS, at the path /mqtt.
               wss:
                 default:
                   bind: \(Self.bind(publicHost, plan.ports.wss))
+                  \(publicURLs("wss"))
                   ssl_options: \(identity)
               \(plain)
               tcp:
                 default:
-                  bind: \(Self.bind(plan.allowsPlainMQTT ? publicHost : local, plan.ports.mqtt))
+                  bind: \(Self.bind(plan.allowsPlainMQTT ? publicHost : local, plan.ports.mqtt))\(plan.allowsPlainMQTT ? "\n      " + publicURLs("mqtt") : "")
             """
     }
 
@@ -110,9 +126,6 @@ struct NodeConfigurationText {
               # Login limits and the audit log use the address that nginx names.
               proxy_trusted_addresses: \(proxies)
             """
-        let tls =
-            plan.hasNginx && node.role == .core
-            ? "{certfile: \(Self.proxiedCertificates), keyfile: tls/node.key}" : identity
         let administrator = """
 
               # Creates the user "admin" while there is no administrator. Change its password in the dashboard.
@@ -124,15 +137,24 @@ struct NodeConfigurationText {
               listeners:
                 https:
                   bind: \(bind)
-                  ssl_options: \(tls)\(plan.hasNginx ? proxied : "")\(hasFirstUsers ? administrator : "")
+                  ssl_options: \(identity)\(plan.hasNginx ? proxied : "")\(hasFirstUsers ? administrator : "")
             """
     }
 
     private var access: String {
         let seed = """
 
-            # The first users, "\(Self.device)" and "\(Self.application)". Only a new data directory reads this file.
-            seed: {users: secrets/users.json}
+            # The first users, "\(Self.device)" and "\(Self.application)", and their access rules. Only a new data directory reads these files\(plan.isCluster ? ",\n# and a node that joins a cluster takes the cluster's instead" : "").
+            seed: {users: secrets/users.json, acl: secrets/acl.json}
+            """
+        let ownRules = """
+
+                - type: file
+                  rules:
+                    # The application reads from and writes to all devices.
+                    - {permission: allow, who: {username: \(Self.application)}, topics: ["devices/#"]}
+                    # A device has only its own topics. Do not use ${clientid} here: clients choose it freely.
+                    - {permission: allow, topics: ["devices/${username}/#"]}
             """
         let perNode = """
             # The next two sections apply to THIS NODE ONLY. Change access in the dashboard or with `sluice ctl acl` instead: that
@@ -150,15 +172,30 @@ struct NodeConfigurationText {
               no_match: deny
               sources:
                 # The rules of the dashboard and of `sluice ctl acl`\(plan.isCluster ? ", which all nodes share" : "").
-                - type: built_in_database
-                - type: file
-                  rules:
-                    # The application reads from and writes to all devices.
-                    - {permission: allow, who: {username: \(Self.application)}, topics: ["devices/#"]}
-                    # A device has only its own topics. Do not use ${clientid} here: clients choose it freely.
-                    - {permission: allow, topics: ["devices/${username}/#"]}
+                - type: built_in_database\(plan.seedsAccessRules == true ? "" : ownRules)
             """
     }
+
+    /// For `seed.acl`. A device is known by its user name, since clients choose their ids freely.
+    static let accessRules = """
+        {"acl": [
+          {"for": "username", "name": "\(application)", "rules": [{"permission": "allow", "action": "all", "topic": "devices/#"}]},
+          {"for": "all", "rules": [{"permission": "allow", "action": "all", "topic": "devices/${username}/#"}]}
+        ]}
+
+        """
+
+    /// The rule file of `--archive`.
+    static let archive = """
+        # Records the devices' messages and all clients' connections, for sluice archive query and sluice trace.
+        version: 1
+
+        archive:
+          devices:
+            trigger: "devices/#"
+            retention: {max_age: 7d, max_bytes: 5GB}
+
+        """
 
     private var rest: String {
         let durability = """
@@ -181,6 +218,12 @@ struct NodeConfigurationText {
     private var identity: String {
         let name = plan.hasNginx ? "node" : "server"
         return "{certfile: tls/\(name).pem, keyfile: tls/\(name).key}"
+    }
+
+    /// For each of the setup's names, and those of the schemes that it offers.
+    private func publicURLs(_ schemes: String...) -> String {
+        let urls = schemes.flatMap { scheme in plan.names.compactMap { plan.urls(at: $0)[scheme] } }
+        return "public_urls: [" + urls.map { "\"\($0)\"" }.joined(separator: ", ") + "]"
     }
 
     private var proxies: String { "[" + plan.proxies(of: node).map { "\"\($0)\"" }.joined(separator: ", ") + "]" }

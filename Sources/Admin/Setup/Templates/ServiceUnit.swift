@@ -7,12 +7,8 @@ enum ServiceUnit {
 
     /// `packaging/sluice.service` for any distribution, with a permanent user. A test compares their settings.
     static func node(_ plan: SetupPlan) -> String {
-        let ports = plan.ports
-        let hasLowPort = !plan.hasNginx && min(ports.mqtts, ports.wss, ports.dashboard, ports.mqtt) < 1024
-        let capabilities =
-            hasLowPort
-            ? "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE"
-            : "# For ports below 1024, set this and AmbientCapabilities to CAP_NET_BIND_SERVICE.\nCapabilityBoundingSet="
+        let mounts = plan.ownDataDirectory.map { "\nRequiresMountsFor=\($0)" } ?? ""
+        let writable = plan.ownDataDirectory.map { "\nReadWritePaths=\($0)" } ?? ""
         return """
             # Written by sluice init. Change it with: systemctl edit sluice
             [Unit]
@@ -20,12 +16,13 @@ enum ServiceUnit {
             After=network-online.target time-sync.target
             Wants=network-online.target
             # An address may come late, so the start is repeated without a limit.
-            StartLimitIntervalSec=0
+            StartLimitIntervalSec=0\(mounts)
 
             [Service]
             Type=exec
             ExecStart=\(plan.program.systemdWord) start --config /etc/sluice/sluice.yaml
             ExecReload=/bin/kill -HUP $MAINPID
+            EnvironmentFile=-/etc/sluice/sluice.env
             # install.sh creates this user, who owns the keys and secrets in /etc/sluice.
             User=sluice
             StateDirectory=sluice
@@ -33,6 +30,7 @@ enum ServiceUnit {
             ConfigurationDirectory=sluice
             LogsDirectory=sluice
             RuntimeDirectory=sluice
+            # It can write only to /var/lib/sluice, /var/log/sluice, /run/sluice and the folders of ReadWritePaths.\(writable)
             # After SIGTERM, the node moves its clients and delivers its queued rows.
             TimeoutStopSec=60
             Restart=on-failure
@@ -45,7 +43,9 @@ enum ServiceUnit {
             LimitCORE=0
             UMask=0027
 
-            \(capabilities)
+            # Its only privilege is to listen on ports below 1024.
+            CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+            AmbientCapabilities=CAP_NET_BIND_SERVICE
             NoNewPrivileges=yes
             PrivateDevices=yes
             PrivateTmp=yes
@@ -76,6 +76,13 @@ enum ServiceUnit {
 
             """
     }
+
+    /// The unit's `EnvironmentFile`.
+    static let environment = """
+        # The environment of the service sluice, as lines of NAME=value. Configuration and rules read them as ${env:NAME}.
+        # Each node needs its own copy, and a restart after a change. sluice ctl secrets set NAME reaches all nodes at once.
+
+        """
 
     static let nginx = """
         # Written by sluice init. It runs beside the distribution's nginx.service, and does not need it.
