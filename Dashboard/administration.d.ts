@@ -79,6 +79,8 @@ interface ListenerDetails {
   websocket_path?: string;
   may_be_open: boolean;
   certificate_expires_at?: string;
+  public_urls?: string[];
+  public_certificate?: { file: string; subject?: string; expires_at?: string; problem?: string };
 }
 interface NodeListener {
   node: string;

@@ -7,7 +7,13 @@ import { t } from "../core/i18n.js";
 import { codeBlock } from "./code.js";
 import { liveRegion } from "./states.js";
 
-/** @typedef {{ listener: Listener, on: NodeListener, host: string }} Address */
+/**
+ * @typedef {object} Address
+ * @property {Listener} listener
+ * @property {NodeListener} on
+ * @property {string[]} urls of one scheme; a command uses the first
+ * @property {boolean} isPublic whether the configuration names them, as those of a proxy
+ */
 
 /** @type {Record<string, string>} */
 const SCHEMES = { tcp: "mqtt", ssl: "mqtts", ws: "ws", wss: "wss" };
@@ -31,8 +37,8 @@ export function boundURL({ type }, { bind, details }, host = parts(bind).host) {
 }
 
 /**
- * On the dashboard's node if it listens there, and else on another. All interfaces are taken to be reachable under the
- * dashboard's host name, or under the host in the other node's name.
+ * On the dashboard's node if it listens there, and else on another. Without public addresses, all interfaces are taken
+ * to be reachable under the dashboard's host name, or under the host in the other node's name.
  * @param {Listener} listener
  * @param {string} self
  * @returns {Address[]} empty if it is stopped everywhere
@@ -41,9 +47,12 @@ function addressOf(listener, self) {
   const running = listener.node_status.filter(({ status }) => status.running);
   const on = running.find(({ node }) => node === self) ?? running[0];
   if (!on) return [];
+  const named = on.details?.public_urls ?? [];
+  const groups = Object.values(SCHEMES).map((scheme) => named.filter((url) => url.startsWith(`${scheme}://`)));
+  if (named.length) return groups.filter((urls) => urls.length).reverse().map((urls) => ({ listener, on, urls, isPublic: true }));
   const { host } = parts(on.bind);
   const machine = on.node === self ? location.hostname : on.node.replace(/^.*@/, "");
-  return [{ listener, on, host: ALL_INTERFACES.includes(host) ? machine : host }];
+  return [{ listener, on, urls: [boundURL(listener, on, ALL_INTERFACES.includes(host) ? machine : host)], isPublic: false }];
 }
 
 /**
@@ -65,15 +74,17 @@ function credentials({ state, reason, authenticators: ids }, authenticators) {
  * A command that the listener accepts, or why there is none.
  * @param {Address} address
  * @param {Definition[]} authenticators
+ * @param {string} topic
  */
-function instructions({ listener: { type }, on: { bind, login, details }, host }, authenticators) {
+function instructions({ listener: { type }, on: { login, details }, urls: [url], isPublic }, authenticators, topic) {
+  const [, scheme = "", place = url] = /^(\w+):\/\/([^/]*)/.exec(url) ?? [];
   const note = (/** @type {string} */ text) => h("small", { class: "muted" }, text);
   if (!login || !details) return note(t("Its node has an older version, which does not say what a client needs."));
   if (login.state === "closed") return note(t("It refuses every client until there is an authenticator."));
-  if (details.proxy_protocol === "on")
+  if (details.proxy_protocol === "on" && !isPublic)
     return note(t("It accepts only connections from a proxy. Connect to the proxy's address."));
   if (details.websocket_path !== undefined) return note(t("Connect with an MQTT client that speaks WebSocket."));
-  const [usesTLS, { path, port }] = [type === "ssl", parts(bind)];
+  const [usesTLS, { path, host, port }] = [scheme ? scheme === "mqtts" : type === "ssl", parts(place)];
   const options = credentials(login, authenticators);
   const isByCertificate = !options && usesTLS && login.authenticators.includes("client_certificate");
   if (!options && !isByCertificate)
@@ -84,7 +95,7 @@ function instructions({ listener: { type }, on: { bind, login, details }, host }
     usesTLS && "--cafile ca.pem",
     (details.needs_client_certificate || isByCertificate) && "--cert client.pem --key client.key",
     ...(options ?? []),
-    "-t demo/hello -m hello",
+    `-t ${topic} -m hello`,
   ];
   return [
     codeBlock(words.filter(Boolean).join(" ")),
@@ -93,25 +104,27 @@ function instructions({ listener: { type }, on: { bind, login, details }, host }
   ];
 }
 
-/** @param {[Listener[], Definition[], { node: string }]} answers */
-function view([listeners, authenticators, { node: self }]) {
+/** @param {[Listener[], Definition[], { node: string, is_from_init?: boolean }]} answers */
+function view([listeners, authenticators, { node: self, is_from_init: isFromInit }]) {
+  // The access rules of `sluice init` give a device only its own topics.
+  const topic = isFromInit ? "devices/USER/hello" : "demo/hello";
   const addresses = listeners.flatMap((listener) => addressOf(listener, self));
   if (!addresses.length) return h("p", {}, t("No listener is running."));
   const isLocal = (/** @type {Address} */ { on }) => /^(127\.|\[?::1\]?:\d+$|unix:)/.test(on.bind);
-  const isProxied = addresses.some(({ on }) => on.details?.proxy_protocol === "on");
+  const needsNoAdvice = addresses.some(({ on, isPublic }) => isPublic || on.details?.proxy_protocol === "on");
   const item = (/** @type {Address} */ address) =>
     h(
       "div",
       { class: "stack tight" },
-      h("div", {}, h("code", { class: "wrap" }, boundURL(address.listener, address.on, address.host))),
-      instructions(address, authenticators),
+      address.urls.map((url) => h("div", {}, h("code", { class: "wrap" }, url))),
+      instructions(address, authenticators, topic),
     );
   const advice = addresses.every(isLocal)
     ? t(
         "Only the broker's own machine reaches these addresses. For other machines, require a login, then set a listener's bind in sluice.yaml and restart.",
       )
     : t("Behind a load balancer, use its address instead.");
-  return [addresses.map(item), !isProxied && h("small", { class: "muted" }, advice)];
+  return [addresses.map(item), !needsNoAdvice && h("small", { class: "muted" }, advice)];
 }
 
 /** @param {AbortSignal} signal */

@@ -9,6 +9,8 @@ export default {
     "发往 $delayed/60/a/b 的消息会在 60 秒后发布到 a/b。",
   "A mountpoint trusts an unverified name.": "挂载点信任未经验证的名称。",
   "A secret that is in use cannot be deleted.": "正在使用的机密无法删除。",
+  "A setup for one node cannot grow. For a cluster, create one with sluice init --core.":
+    "单节点的部署配置无法扩容。如需集群，请用 sluice init --core 重新生成。",
   "A source subscribes at another MQTT broker, and rules read its messages.":
     "数据源订阅另一个 MQTT Broker 的消息，供规则读取。",
   "A topic to publish to cannot contain + or #.": "发布的主题不能包含 + 或 #。",
@@ -50,7 +52,10 @@ export default {
   Checked: "已检查",
   "Client id pattern": "客户端 ID 正则表达式",
   "Clients can then do all that no rule denies.": "此后，凡是没有规则拒绝的操作，客户端都可以执行。",
+  "Clients connect to {urls}.": "客户端连接 {urls}。",
   "Clients must log in. Authenticators: {names}.": "客户端必须登录。认证器：{names}。",
+  "Clients see the proxy's certificate, whose expiry date this node does not know.":
+    "客户端看到的是代理的证书，本节点不知道它的有效期。",
   "Clients that do not log in as one of these users are refused.": "未以这些用户登录的客户端将被拒绝。",
   "Clients, also connected ones, can then do only what a rule allows.":
     "此后，客户端（包括已连接的）只能执行规则允许的操作。",
@@ -140,11 +145,11 @@ export default {
   "New secret": "新建机密",
   "New source": "新建数据源",
   "New subscribers of {topic} will not receive it.": "{topic} 的新订阅者将不会收到它。",
-  "No access rules": "没有授权规则",
   "No administrator exists yet. Open the link that the node printed when it started, or run:":
     "还没有管理员。请打开节点启动时打印的链接，或运行：",
   "No API keys": "没有 API 密钥",
   "No bans": "黑名单为空",
+  "No built-in rules of this kind": "没有此类内置规则",
   "No delayed messages": "没有延迟消息",
   "No enabled rule reads it, so it does not connect.": "没有已启用的规则读取它，因此它不会连接。",
   "No listener is running.": "没有运行中的监听器。",
@@ -205,6 +210,8 @@ export default {
   "Rules for": "规则对象",
   "Rules of these authorizers trust an unverified name: {names}.":
     "以下授权器的规则信任未经验证的名称：{names}。",
+  "Run one of these beside the folder sluice-setup. It writes the new node's files, and prints the next steps.":
+    "在 sluice-setup 所在的目录中运行其中一条命令。它会生成新节点的文件，并输出后续步骤。",
   "Search by name": "按名称搜索",
   "Secret value": "机密值",
   Secrets: "机密",
@@ -230,6 +237,7 @@ export default {
   "The authorizer {source} decides.": "由授权器“{source}”决定。",
   "The authorizer {source} did not answer, which denies.": "授权器“{source}”没有响应，因此拒绝。",
   "The ban is lifted.": "已解除封禁。",
+  "The certificate that clients see is valid until {date}.": "客户端看到的证书有效期至 {date}。",
   "The client is a superuser.": "该客户端是超级用户。",
   "The client is banned, so it cannot connect.": "该客户端已被封禁，无法连接。",
   "The clients of {nodes} could not be counted.": "无法统计 {nodes} 上的客户端。",
@@ -258,6 +266,7 @@ export default {
   "Their wills are not published. A persistent session keeps its messages until its client logs in.":
     "它们的遗嘱消息不会发布。持久会话会保留其消息，直到客户端登录。",
   "There is no authenticator.": "没有认证器。",
+  "These rules apply to all clients:": "以下规则适用于所有客户端：",
   "These rules apply. Authorizers, in order: {names}.": "这些规则已生效。授权器顺序：{names}。",
   "These rules have no effect yet.": "这些规则尚未生效。",
   "These rules read it: {rules}. Change or delete them first.":

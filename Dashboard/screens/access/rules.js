@@ -97,6 +97,11 @@ function summary({ rules, warnings = [] }) {
   );
 }
 
+/** @param {AccessList} list */
+function commonState(list) {
+  return list.rules.length > 0 && notice("neutral", h("div", {}, t("These rules apply to all clients:"), summary(list)));
+}
+
 /** @param {IdentityWarning[]} warnings */
 function warningStates(warnings) {
   const ofMountpoints = warnings.filter(({ source }) => source === "mountpoint");
@@ -118,9 +123,10 @@ export function ruleLists(page) {
   };
   const state = liveRegion(
     page.signal,
-    (signal) => Promise.all(["sources", "settings", "warnings"].map((part) => get(`authorization/${part}`, {}, signal))),
-    ([{ sources }, settings, warnings]) => [
+    (signal) => Promise.all(["sources", "settings", "warnings", `sources/${BUILT_IN}/rules/all`].map((part) => get(`authorization/${part}`, {}, signal))),
+    ([{ sources }, settings, warnings, common]) => [
       sourceState(sources, refresh),
+      kind() !== "all" && commonState(common),
       defaultState(settings.no_match === "allow", refresh),
       ...warningStates(warnings.data),
     ],
@@ -145,7 +151,7 @@ export function ruleLists(page) {
     empty: () =>
       emptyState(
         "access",
-        t("No access rules"),
+        t("No built-in rules of this kind"),
         t("A client's own rules are asked first, then its user's, then those for all clients."),
       ),
   });

@@ -1,6 +1,6 @@
 // The node table, and draining, removing and adding nodes.
 
-import { request, session } from "../../core/api.js";
+import { operate, request, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE, bytes, duration, number, shellWord } from "../../core/format.js";
 import { operateOn } from "../../core/gather.js";
@@ -98,9 +98,28 @@ function remove(node, nodes) {
   });
 }
 
+/** @param {boolean} isCluster */
+function setupSteps(isCluster) {
+  if (!isCluster)
+    return [h("p", {}, t("A setup for one node cannot grow. For a cluster, create one with sluice init --core."))];
+  return [
+    h(
+      "p",
+      {},
+      t("Run one of these beside the folder sluice-setup. It writes the new node's files, and prints the next steps."),
+    ),
+    codeBlock("sluice init add --replicant HOST"),
+    codeBlock("sluice init add --core HOST"),
+  ];
+}
+
 /** @param {Overview} overview */
-export function showJoinCommand(overview) {
+export async function showJoinCommand(overview) {
   const core = overview.cluster.nodes?.find(({ role, alive }) => role === "core" && alive);
+  if ((await operate("node.info")).is_from_init) {
+    openDialog(t("Add a node"), setupSteps(!!core));
+    return;
+  }
   openDialog(t("Add a node"), [
     !core &&
       notice("neutral", t("This node is standalone. First give it node.cookie and a cluster section, and restart it.")),

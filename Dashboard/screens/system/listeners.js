@@ -19,12 +19,16 @@ import { listTable } from "../../components/table.js";
  * @param {NodeListener} on
  */
 function certificate({ type }, { details }) {
+  const day = (/** @type {string} */ time) => ({ date: timestamp(Date.parse(time)).slice(0, 10) });
+  if (details?.public_certificate) {
+    const { expires_at: end } = details.public_certificate;
+    return end
+      ? t("The certificate that clients see is valid until {date}.", day(end))
+      : t("Clients see the proxy's certificate, whose expiry date this node does not know.");
+  }
   if (type !== "ssl" && type !== "wss") return null;
   if (!details?.certificate_expires_at) return t("Its certificate's expiry date is unknown.");
-  return t(
-    "Its certificate is valid until {date}.",
-    { date: timestamp(Date.parse(details.certificate_expires_at)).slice(0, 10) },
-  );
+  return t("Its certificate is valid until {date}.", day(details.certificate_expires_at));
 }
 
 /** @param {Listener} listener */
@@ -33,7 +37,9 @@ function nodeLines(listener) {
   const silent = login.unknown_nodes.filter((name) => !statuses.some(({ node }) => node === name));
   const isCluster = statuses.length + silent.length > 1;
   const line = (/** @type {NodeListener} */ on) => {
+    const urls = on.details?.public_urls;
     const notes = [
+      urls && t("Clients connect to {urls}.", { urls: urls.join(t(", ")) }),
       certificate(listener, on),
       on.details?.proxy_protocol === "on" && t("It accepts only connections from a proxy."),
     ];

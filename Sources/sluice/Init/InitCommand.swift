@@ -46,7 +46,9 @@ struct InitCommand: ParsableCommand {
     @Flag(help: "Run each part in its folder, without systemd or root.") var noService = false
     @Flag(help: "Archive the devices' messages for 7 days, up to 5GB, to trace lost ones.") var archive = false
     @Option(
-        help: ArgumentHelp("The absolute path of the nodes' data. Default: /var/lib/sluice, or with --no-service the node's folder.", valueName: "dir"),
+        help: ArgumentHelp(
+            "The absolute path of the nodes' data. Default: /var/lib/sluice, or with --no-service the node's folder.",
+            valueName: "dir"),
         completion: .directory)
     var dataDir: String?
     @Option(help: file("The path of sluice on the nodes. Default: this program's."), completion: .file())

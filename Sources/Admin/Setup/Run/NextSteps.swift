@@ -22,7 +22,9 @@ struct NextSteps {
     static func day(_ seconds: Int64) -> Substring { Validity.text(ofSeconds: seconds).prefix(10) }
 
     func afterCreating(until end: Int64, hasArchive: Bool) -> [SetupReport.Step] {
-        let starts: [Step?] = [firewall, installProgram(on: plan.nodes), start(plan.nodes), plan.hasNginx ? startNginx : nil]
+        let starts: [Step?] = [
+            firewall, installProgram(on: plan.nodes), start(plan.nodes), plan.hasNginx ? startNginx : nil,
+        ]
         return starts.compactMap { $0 } + [check, dashboard, connect, rules(hasArchive), keep(until: end)]
     }
 

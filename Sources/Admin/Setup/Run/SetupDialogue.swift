@@ -40,7 +40,9 @@ package struct SetupDialogue {
     private mutating func askForNodes() throws {
         let hasClusterOptions = !request.replicants.isEmpty || !request.nginx.isEmpty
         guard try hasClusterOptions || confirm("Set up a cluster instead of a single node?", false) else { return }
-        say("Core nodes store the data; three survive the loss of one. Replicants add capacity for clients and rules.\n")
+        say(
+            "Core nodes store the data; three survive the loss of one. Replicants add capacity for clients and rules.\n"
+        )
         try askForHosts("Addresses or host names of the core nodes, separated by spaces", nil, \.cores)
         if request.replicants.isEmpty {
             try askForHosts("Addresses or host names of the replicants", "none", \.replicants)
