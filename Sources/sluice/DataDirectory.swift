@@ -1,3 +1,4 @@
+import Buffers
 import FoundationEssentials
 import Glibc
 
@@ -9,16 +10,24 @@ final class DataDirectory: Sendable {
     let owner: DataOwner?
     private let lock: Int32
 
+    private static let readOnlyRemedy = ServiceSandbox.readOnlyRemedy + "; or change node.data_dir"
+
     /// Makes the directory if need be and takes its lock, which the system releases when the process ends, however.
     /// - Throws: ``Failure`` when it can't be made, or when another node has it.
     init(_ path: String) throws {
+        // A node that another service has started, as a test run does, may well outlive its restarts in that service's /tmp.
+        let isMainProcess = getppid() == 1 || getenv("SYSTEMD_EXEC_PID").map { atoi($0) } == getpid()
+        if isMainProcess, let obstacle = ServiceSandbox.current.obstacle(to: path) {
+            throw Failure("cannot use the data directory \(path): \(obstacle); set node.data_dir to /var/lib/sluice")
+        }
         do {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o750])
         } catch {
             let cause = (error as? CocoaError)?.underlying as? POSIXError
             let reason = cause.map { String(cString: strerror($0.code.rawValue)) } ?? "\(error)"
-            throw Failure("cannot create the data directory \(path): \(reason); change node.data_dir")
+            let next = cause?.code == .EROFS ? "create it, and " + Self.readOnlyRemedy : "change node.data_dir"
+            throw Failure("cannot create the data directory \(path): \(reason); \(next)")
         }
         // A start that fails on the rule files leaves only the lock.
         isNew =
@@ -28,9 +37,11 @@ final class DataDirectory: Sendable {
         guard lock >= 0 else {
             let code = errno
             let next =
-                code == ENOSPC || code == EDQUOT
-                ? "free some space on its disk"
-                : "run Sluice as the directory's owner, or make the directory and its files writable"
+                switch code {
+                case ENOSPC, EDQUOT: "free some space on its disk"
+                case EROFS: Self.readOnlyRemedy
+                default: "run Sluice as the directory's owner, or make the directory and its files writable"
+                }
             throw Failure("cannot write to the data directory \(path): \(String(cString: strerror(code))); \(next)")
         }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {

@@ -1,3 +1,4 @@
+internal import Buffers
 internal import Glibc
 
 /// A directory descriptor. Operations on its entries never follow a symbolic link.
@@ -7,6 +8,11 @@ final class OpenDirectory {
     /// Opens an absolute path that the operator wrote; links in it are followed.
     /// - Parameter create: whether missing directories are created.
     init(path: String, create: Bool = false) throws(FileError) {
+        if create, let obstacle = ServiceSandbox.current.obstacle(to: path) {
+            throw FileError(
+                text: "nothing is written to \(path): \(obstacle); use a path in /var/log/sluice, or a relative one",
+                number: EROFS)
+        }
         var current = ""
         for component in path.split(separator: "/") where create {
             current += "/" + component

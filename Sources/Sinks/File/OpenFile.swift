@@ -231,6 +231,7 @@ struct FileError: Error {
     init(_ what: String) {
         number = errno
         text = "\(what): \(number == ELOOP ? "it is a symbolic link, which is not followed here" : errorText(number))"
+        if number == EROFS { text += "; " + ServiceSandbox.readOnlyRemedy }
     }
 
     init(text: String, number: Int32) {
