@@ -58,6 +58,8 @@ final class ExclusionHandler: Sendable {
     }
 
     func refused(by node: NodeName, _ refusal: MeshRefusal) {
+        // A member that is starting or stopping serves no streams, which says nothing about this node.
+        guard refusal != .notServed else { return }
         if refusal == .version, members.others.contains(node.text) {
             state.withLock { _ = $0.incompatible.insert(node.text) }
         }
