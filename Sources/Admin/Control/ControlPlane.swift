@@ -24,6 +24,7 @@ package final class ControlPlane: Sendable {
     package let history: any HistoryService
     let baselines = MetricBaselines()
     let listenerGate: ListenerGate
+    let accessDrift = AccessDrift()
     /// Asks the process to stop, as SIGTERM does.
     let terminate: @Sendable () -> Void
     let dataDirectory: String
@@ -73,12 +74,14 @@ package final class ControlPlane: Sendable {
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)
+        if node.hasThreads { accessDrift.start(self) }
     }
 
     /// Waits for the operations that other nodes have asked for.
     package func stop() {
         monitor.stop()
         listenerGate.stop()
+        accessDrift.stop()
         history.stop { peers?.stop() }
         rules.coverage.stop()
     }

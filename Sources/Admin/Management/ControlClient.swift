@@ -96,9 +96,17 @@ package struct ControlClient: Sendable {
                 .unreachable,
                 "\(what); the request may have been carried out\nNext: sluice ctl status, then check whether it was")
         case .socket(let path):
-            let reason = access(path, W_OK) == 0 ? "Connection refused" : String(cString: strerror(errno))
+            let code = access(path, W_OK) == 0 ? ECONNREFUSED : errno
+            guard code != EACCES else {
+                return ControlError(
+                    .unreachable,
+                    "this user has no permission to open the node's admin socket, \(path)\n"
+                        + "Next: run the command with sudo, or as the node's user")
+            }
             return ControlError(
-                .unreachable, "no node answers at \(path) (\(reason)); start it with: sluice start --config FILE")
+                .unreachable,
+                "no node answers at \(path) (\(String(cString: strerror(code)))); "
+                    + "start its service, or run: sluice start --config FILE")
         case .url(let url, _, _, _):
             return ControlError(
                 .unreachable, "no node answers at \(url) (\(failure.reason))\nNext: check its dashboard.listeners")

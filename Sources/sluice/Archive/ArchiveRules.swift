@@ -21,7 +21,8 @@ struct ArchiveRules: ParsableArguments {
             throw ControlError(.invalid, "--rules needs --dir; a node uses the declarations of its active rules")
         }
         let (sources, unreadable) = RuleFileFinder.sources(rules)
-        let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+        let environment = InstalledService.environment(ofRules: rules)
+        let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: environment))
         // Nothing is sent, so a rule or an action that cannot run here does not matter.
         let unused = loaded.broken.filter { ![.table, .schema, .payload].contains(ResourceKind(id: $0.key)) }
         let ignored = Set(unused.values.joined().map(\.headline))

@@ -45,7 +45,8 @@ extension Rules {
 
         func run() throws {
             let (sources, unreadable) = RuleFileFinder.sources(files.paths)
-            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            let environment = InstalledService.environment(ofRules: files.paths)
+            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: environment))
             let certificates = CertificateCheck.problems(in: loaded.definition, now: WallClock.microseconds / 1_000_000)
             let problems = unreadable + loaded.problems + certificates
             let warnings = problems.count { $0.severity == .warning }

@@ -62,7 +62,8 @@ extension Rules {
 
         /// Without a broken declaration, its topics would be explained as JSON.
         private func load(_ sources: [SourceFile]) throws -> LoadedRules {
-            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            let environment = InstalledService.environment(ofRules: sources.map(\.name))
+            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: environment))
             guard !loaded.payloadErrors.isEmpty else { return loaded }
             Problems.print(loaded.payloadErrors)
             throw ExitCode(1)

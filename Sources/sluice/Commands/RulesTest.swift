@@ -75,7 +75,8 @@ extension Rules {
         }
 
         private func load(_ sources: [SourceFile]) -> LoadedRules {
-            let environment = RuleTestRunner.environment(.process(), withTestsOf: sources)
+            let environment = RuleTestRunner.environment(
+                InstalledService.environment(ofRules: files.paths), withTestsOf: sources)
             return RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: environment))
         }
 

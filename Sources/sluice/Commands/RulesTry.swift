@@ -111,9 +111,10 @@ extension Rules {
         }
 
         private func compile() throws -> (rule: TriedRule?, findings: [TriedRule.Finding]) {
-            let environment = NodeOptions.ruleEnvironment(ProcessInfo.processInfo.environment)
+            let host = InstalledService.environment(ofRules: rules)
+            let environment = NodeOptions.ruleEnvironment(host.variables)
             let (sources, unreadable) = RuleFileFinder.sources(rules)
-            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: host))
             // Nothing is sent, so an action that lacks its secret here does not matter.
             let broken = loaded.broken.filter { isRuleID ? $0.key == "rule:\(sql)" : $0.key.hasPrefix("table:") }
             let payloadErrors = loaded.payloadErrors

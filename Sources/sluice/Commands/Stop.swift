@@ -19,7 +19,7 @@ struct Stop: ParsableCommand {
     var json = false
 
     func run() throws {
-        let directory = try Configuration.find(config).node.dataDirectory
+        let directory = try Configuration.find(config, isCautious: true).node.dataDirectory
         let client = ControlClient(.socket(path: AdminSocket.path(dataDirectory: directory)))
         do {
             let name = try client.run(NodeOperations.stop, Empty()).id

@@ -2,6 +2,7 @@ import Access
 import AccessBackends
 import ArgumentParser
 import ConfigSchema
+import Control
 import FoundationEssentials
 import Glibc
 import NodeConfig
@@ -18,37 +19,72 @@ enum Configuration {
 
     /// The file that was given, or else the first that is found.
     static func locate(_ file: String?) -> String? {
-        let named = ProcessInfo.processInfo.environment[EnvironmentOverrides.configurationVariable]
-        return file ?? named.flatMap { $0.isEmpty ? nil : $0 }
-            ?? ["sluice.yaml", "/etc/sluice/sluice.yaml"].first { FileManager.default.fileExists(atPath: $0) }
+        named(file)
+            ?? [localFile, InstalledService.configurationFile].first { FileManager.default.fileExists(atPath: $0) }
+    }
+
+    /// The same for a command that talks to a node. The installed service comes before a file in this folder whose node
+    /// is not running, such as the sample of an unpacked tarball.
+    /// - Parameter isCautious: for a command that must not reach the service by accident. It passes over the file in this
+    ///   folder only if that has never had a node.
+    static func locateNode(_ file: String?, isCautious: Bool = false) -> String? {
+        guard named(file) == nil, InstalledService.exists else { return locate(file) }
+        let service = InstalledService.configurationFile
+        guard access(localFile, F_OK) == 0, !InstalledService.isConfigured(by: localFile) else { return service }
+        let local = BrokerConfiguration.find(file: localFile, environment: .process(), catalogue: .full).configuration
+        guard let directory = local?.node.dataDirectory, !DataDirectory.isLocked(directory) else { return localFile }
+        let isUsed = access(directory + "/sluice.lock", R_OK) == 0
+        // Without permission, it is unknown whether that node is running.
+        guard isUsed ? !isCautious : errno != EACCES else {
+            Problems.print(line: "Using ./\(localFile). For the installed service, add: --config \(service)")
+            return localFile
+        }
+        Problems.print(line: "Using \(service), because the node of ./\(localFile) is not running.")
+        return service
+    }
+
+    private static let localFile = "sluice.yaml"
+
+    private static func named(_ file: String?) -> String? {
+        let variable = ProcessInfo.processInfo.environment[EnvironmentOverrides.configurationVariable]
+        return file ?? variable.flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Where the node of that file is, and what it is called; the rest of the configuration is that of an empty file. Its relative paths
     /// begin at the file's folder.
     /// - Throws: after all problems have been printed.
-    static func find(_ file: String?) throws -> BrokerConfiguration {
-        try inFolder(of: file) { BrokerConfiguration.find(file: $0, environment: .process(), catalogue: .full) }
+    static func find(_ file: String?, isCautious: Bool = false) throws -> BrokerConfiguration {
+        try inFolder(of: locateNode(file, isCautious: isCautious)) {
+            BrokerConfiguration.find(
+                file: $0, environment: InstalledService.environment(ofConfiguration: $0), catalogue: .full)
+        }
     }
 
     /// The configuration of a node in that file, with variables and what is set for all nodes.
     /// Also prints the warnings about its access rules.
     /// - Throws: after all problems have been printed.
     static func load(_ file: String?) throws -> BrokerConfiguration {
-        try inFolder(of: file) {
-            let loaded = BrokerConfiguration.load(file: $0, environment: .process(), catalogue: .full)
-            Problems.print(loaded.configuration?.identityWarnings(in: .process()) ?? [])
+        try inFolder(of: locate(file) ?? locateNode(nil)) {
+            let environment = InstalledService.environment(ofConfiguration: $0, warns: true)
+            let loaded = BrokerConfiguration.load(file: $0, environment: environment, catalogue: .full)
+            Problems.print(loaded.configuration?.identityWarnings(in: environment) ?? [])
             return loaded
         }
     }
 
     /// The same for the node itself, which goes on in the file's folder.
     static func enter(_ file: String?) throws -> BrokerConfiguration {
-        try enter(file) { BrokerConfiguration.load(file: $0, environment: .process(), catalogue: .full) }
+        try enter(locate(file)) { BrokerConfiguration.load(file: $0, environment: .process(), catalogue: .full) }
     }
 
     private static func inFolder(
         of file: String?, _ body: (String?) -> BrokerConfiguration.Loaded
     ) throws -> BrokerConfiguration {
+        if let file, access(file, R_OK) != 0, errno == EACCES {
+            throw ControlError(
+                .forbidden,
+                "this user has no permission to read \(file)\nNext: run the command with sudo, or as the node's user")
+        }
         let here = FileManager.default.currentDirectoryPath
         var configuration = try enter(file, body)
         let there = FileManager.default.currentDirectoryPath
@@ -60,9 +96,8 @@ enum Configuration {
     }
 
     private static func enter(
-        _ file: String?, _ body: (String?) -> BrokerConfiguration.Loaded
+        _ given: String?, _ body: (String?) -> BrokerConfiguration.Loaded
     ) throws -> BrokerConfiguration {
-        let given = locate(file)
         let url = given.map { URL(fileURLWithPath: $0) }
         let folder = url?.deletingLastPathComponent().path ?? "."
         // Without one there is no such file either, which is said below.

@@ -128,7 +128,7 @@ struct ClusterCommands: ParsableCommand {
         @Flag(help: "Recover even if this core node was still copying the sessions.") var discard = false
 
         func run() throws {
-            let configuration = try Configuration.find(target.config)
+            let configuration = try Configuration.find(target.config, isCautious: true)
             do throws(ControlError) {
                 guard target.url == nil else {
                     throw ControlError(

@@ -1,4 +1,5 @@
 import Access
+import Buffers
 import ConfigSchema
 import JSONTree
 import NodeConfig
@@ -16,9 +17,15 @@ enum AccessFingerprints {
     ]
     /// Keys of an authenticator or a source that decide nothing, and may well differ between machines.
     private static let localKeys = ["enable", "ssl", "pool_size", "bootstrap_file", "bootstrap_type"]
+    /// Keys that may name a file.
+    private static let fileKeys = ["path", "public_key", "endpoint"]
 
-    /// By configuration key, with the API's changes and without secrets. Blocks on password files and access lists.
-    static func all(_ configuration: BrokerConfiguration, _ control: AccessControl) -> [String: UInt64] {
+    /// By configuration key, with the API's changes and without secrets.
+    /// - Parameter file: gives ``hash(ofFile:)``.
+    static func all(_ configuration: BrokerConfiguration, _ control: AccessControl, file: (String) -> UInt64?)
+        -> [String: UInt64]
+    {
+        func text(_ entries: [JSONValue]) -> String { entries.map { comparable($0, file).text }.joined() }
         func chain(_ kind: ChainKind) -> String {
             text(control.editor(of: kind).entries.filter(\.isEnabled).map(\.definition))
         }
@@ -36,16 +43,29 @@ enum AccessFingerprints {
         return texts.mapValues { stableHash(text: $0) }
     }
 
-    /// A file counts with its contents, wherever it is.
-    private static func text(_ entries: [JSONValue]) -> String {
-        entries.map { entry in
-            var entry = entry
-            for key in localKeys { entry[key] = nil }
-            guard let path = entry["path"]?.string, let bytes = FileReading.bytes(ofFile: path, limit: 1 << 30) else {
-                return entry.text
+    /// Without its comment lines and empty lines; nil if it cannot be read. Blocks.
+    static func hash(ofFile path: String) -> UInt64? {
+        FileReading.bytes(ofFile: path, limit: 1 << 30).map { bytes in
+            let lines = bytes.split { $0 == 0x0A || $0 == 0x0D }.filter { line in
+                line.first { $0 != 0x20 && $0 != 0x09 }.map { $0 != UInt8(ascii: "#") } ?? false
             }
-            entry["path"] = nil
-            return entry.text + String(decoding: bytes, as: UTF8.self)
-        }.joined(separator: "\n")
+            return lines.reduce(0) { hash, line in line.withUnsafeBytes { stableHash($0, seed: hash) } }
+        }
+    }
+
+    /// A file counts with its contents, wherever it is.
+    private static func comparable(_ entry: JSONValue, _ file: (String) -> UInt64?) -> JSONValue {
+        var entry = entry
+        for key in localKeys { entry[key] = nil }
+        for key in fileKeys {
+            guard let value = entry[key],
+                let node = YAMLParser.parse(SourceFile(name: key, text: value.text)).documents.first
+            else { continue }
+            // The configuration's diagnostics have these.
+            var problems: [ConfigProblem] = []
+            let path = Interpolator(environment: .process()).resolve(node, &problems).text
+            if let hash = path.flatMap(file) { entry[key] = .string("\(hash)") }
+        }
+        return entry
     }
 }

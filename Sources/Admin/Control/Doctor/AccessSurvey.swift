@@ -10,11 +10,13 @@ struct AccessSurvey {
     let identityWarnings: [IdentityWarning]
     /// See ``DoctorFacts/Installation/restrictsAccess``.
     let restrictsAccess: Bool?
+    private let environment: Environment
     private let sources: [(id: String, definition: JSONValue)]
 
     private static let builtInSource = "built_in_database"
 
     init(_ control: AccessControl) {
+        environment = .process()
         logins = control.logins
         identityWarnings = control.identityWarnings()
         sources = control.editor(of: .authorization).entries.filter(\.isEnabled).map { ($0.id, $0.definition) }
@@ -25,7 +27,8 @@ struct AccessSurvey {
     }
 
     /// Blocks on the files of the data directory.
-    init(_ configuration: BrokerConfiguration) {
+    init(_ configuration: BrokerConfiguration, environment: Environment) {
+        self.environment = environment
         let (settings, directory) = (configuration.access, configuration.node.dataDirectory)
         let stored = StoredAccessControl(settings, dataDirectory: directory) { FileReading.bytes(ofFile: $0) }
         logins = stored.logins
@@ -49,7 +52,7 @@ struct AccessSurvey {
             else { return nil }
             // The configuration's diagnostics have these.
             var problems: [ConfigProblem] = []
-            return (user, Interpolator(environment: .process()).resolve(node, &problems))
+            return (user, Interpolator(environment: environment).resolve(node, &problems))
         }
     }
 

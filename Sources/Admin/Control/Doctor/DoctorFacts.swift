@@ -132,6 +132,8 @@ package struct DoctorFacts: ControlMessage {
         package var sources: [SourceRecord]
         /// Undelivered rows that no other node has.
         package var localRows: Int
+        /// By action id, with those of removed actions and rules. Nil if they cannot be read, and from a node of 0.4.
+        package var deadLetters: [String: Int]?
         /// The ids of the actions that write files.
         package var fileActions: [String]
         /// Nil if they cannot be listed, or are too many.

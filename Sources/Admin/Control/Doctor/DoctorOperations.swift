@@ -1,6 +1,6 @@
 import AccessBackends
 import Archive
-import ConfigSchema
+package import ConfigSchema
 import Mesh
 import NodeConfig
 import RowQueue
@@ -17,7 +17,7 @@ package enum DoctorOperations {
         }
     }
 
-    static let all: [any AnyControlOperation] = [facts]
+    static let all: [any AnyControlOperation] = [facts, AccessDrift.fingerprints]
 
     /// It names the host's files and their modes, so it is not a part of the REST API.
     package static let facts = ControlOperation<Request, DoctorFacts>.query("doctor.facts", .local) {
@@ -52,13 +52,15 @@ extension DoctorFacts {
             version: plane.version, isQuickBuild: QuickBuild.isCurrent, state: readiness.state.rawValue,
             problems: readiness.problems,
             changedKeys: loaded.configuration.map { active.report.changes(to: $0.report) } ?? [],
-            accessSettings: AccessFingerprints.all(active, control),
+            accessSettings: AccessFingerprints.all(active, control, file: AccessFingerprints.hash),
             cookieRefusal: plane.cluster?.refusal.flatMap { $0.hasSuffix(MeshRefusal.cookie.explanation) ? $0 : nil },
             host: FileReading.bytes(ofFile: "/proc/sys/kernel/random/boot_id").map {
                 String(decoding: $0, as: UTF8.self)
             },
             openFiles: HostStatus.current.openFiles, sources: try SourceOperations.list.body(plane, caller, Empty()),
-            localRows: undelivered.inMemory + undelivered.onDisk, fileActions: fileActions.map(\.id),
+            localRows: undelivered.inMemory + undelivered.onDisk,
+            deadLetters: try? plane.rules.active.runtime.queues.deadLetters.countsBySink(includesRemoved: true),
+            fileActions: fileActions.map(\.id),
             archiveFiles: archiveFiles.flatMap(Self.hashes))
         guard withSupport else { return }
         support = try SupportData.definitions(active, definitions).overlaid(by: SupportData.counters(plane, caller))
@@ -67,13 +69,15 @@ extension DoctorFacts {
     /// Reads the files of a node that does not answer, and writes nothing. The working directory is the configuration's
     /// folder. Blocks.
     /// - Parameter name: stands for the node's if the configuration cannot be loaded.
-    package init(readingFilesOf name: String, configuration file: String?, withSupport: Bool) throws(ControlError) {
-        let loaded = BrokerConfiguration.load(file: file, environment: .process(), catalogue: .full)
+    package init(readingFilesOf name: String, configuration file: String?, environment: Environment, withSupport: Bool)
+        throws(ControlError)
+    {
+        let loaded = BrokerConfiguration.load(file: file, environment: environment, catalogue: .full)
         self.init(node: loaded.configuration?.node.name ?? name, diagnostics: Diagnostic.all(loaded, isInNode: false))
         guard let configuration = loaded.configuration else { return }
         var definitions = RuleSetDefinition()
         if configuration.rules.source == .files {
-            let examined = RuleCompiler(options: .init(configuration), environment: .process()).examineFiles(
+            let examined = RuleCompiler(options: .init(configuration), environment: environment).examineFiles(
                 in: .init())
             definitions = examined.loaded.definition
             diagnostics += Diagnostic.all(
@@ -82,7 +86,8 @@ extension DoctorFacts {
         let archiveFiles = try? ArchiveStore(dataDirectory: configuration.node.dataDirectory).files().map(\.entry)
         installation =
             InstallationSurvey(
-                configuration: configuration, file: file, rules: definitions, access: AccessSurvey(configuration),
+                configuration: configuration, file: file, rules: definitions,
+                access: AccessSurvey(configuration, environment: environment),
                 archiveFiles: archiveFiles, bufferedBytes: [:], isInNode: false
             ).installation
         if withSupport { support = try SupportData.definitions(configuration, definitions) }

@@ -52,7 +52,10 @@ package struct ServiceSandbox: Sendable {
     /// Why nothing may be stored in a folder, which need not exist yet; nil if the unit leaves it alone.
     package func obstacle(to folder: String) -> String? {
         let path = Self.resolved(folder) + "/"
-        guard let mount = mounts.reversed().filter({ path.hasPrefix($0.point + "/") }).max(by: { $0.point.count < $1.point.count })
+        guard
+            let mount = mounts.reversed().filter({ path.hasPrefix($0.point + "/") }).max(by: {
+                $0.point.count < $1.point.count
+            })
         else { return nil }
         if mount.root.hasSuffix("/systemd/inaccessible/dir") {
             return "the systemd unit hides \(mount.point) (ProtectHome or InaccessiblePaths)"

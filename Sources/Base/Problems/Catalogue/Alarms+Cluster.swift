@@ -123,6 +123,24 @@ extension Alarms {
                     + "sluice ctl cluster status shows the lag")
         }
 
+        package let accessRulesDiffer = AlarmType<(keys: [String], key: String, groups: [[String]])>(
+            "access_rules_differ", .problem, .configuration,
+            title: ("The nodes' access rules differ", "各节点的访问规则不一致"),
+            meaning: (
+                "The nodes have different authenticators, authorizers or other [access settings](doctor.md#access-settings), "
+                    + "so a client's rights depend on the node that it reaches.",
+                "各节点的认证器、授权器或其他访问设置不同，客户端的权限取决于它连接到哪个节点。请统一各节点的配置及其引用的文件。"
+            ),
+            remedy:
+                "Make these keys and their files the same on all nodes, and restart the changed nodes one at a time; "
+                + "to compare them: sluice doctor"
+        ) {
+            let sides = $0.groups.map { $0.joined(separator: ", ") }.joined(separator: "; another on ")
+            return Wording(
+                details: ["keys": .list($0.keys), "nodes": .list($0.groups.joined().sorted())],
+                cause: "a client's rights depend on the node that it reaches: \($0.key) has one setting on \(sides)")
+        }
+
         package let settingsNotApplied = AlarmType<String>(
             "settings_not_in_force", .warning, .configuration,
             title: ("A node has not applied the settings", "有节点尚未应用设置"),

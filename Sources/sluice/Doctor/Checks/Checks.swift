@@ -4,7 +4,8 @@ enum Checks {
     static func findings(in evidence: Evidence) -> [Finding] {
         // A cause comes before its consequences, and the alarms, which repeat much of the rest, come last.
         let checks: [(Evidence) -> [Finding]] = [
-            ReachChecks.findings, PermissionChecks.findings, DiagnosticChecks.findings, ClusterChecks.findings,
+            ServiceChecks.findings, ReachChecks.findings, PermissionChecks.findings, DiagnosticChecks.findings,
+            ClusterChecks.findings,
             AccessChecks.findings, DriftChecks.findings, BuildChecks.findings,
             CertificateChecks.findings, ResourceChecks.findings, VerdictChecks.findings, LossChecks.findings,
             AlarmChecks.findings,

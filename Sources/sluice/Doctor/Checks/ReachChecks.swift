@@ -3,6 +3,9 @@ import Problems
 
 /// The nodes that could not be asked, or only in part.
 enum ReachChecks {
+    /// What the files of a stopped node do not show.
+    static let areasOfRunningNode: [Area] = [.nodes, .clocks, .links, .versions, .actions, .alarms, .loss]
+
     static func findings(_ evidence: Evidence) -> [Finding] {
         let local = evidence.absence.map { [finding($0, evidence)] } ?? []
         let gaps = evidence.gaps + evidence.members.compactMap(unmeasured)
@@ -32,14 +35,14 @@ enum ReachChecks {
             return unknown(
                 "node_stopped", "The node is not running, so only its files were checked." + defaults,
                 next: start ?? "Name the node's file: sluice doctor --config FILE"
-            ).preventing([.nodes, .clocks, .links, .versions, .actions, .alarms, .loss])
+            ).preventing(areasOfRunningNode)
         case .unlocated:
             return unknown(
                 "node_not_found", "The node was not asked, because its configuration cannot be read.",
                 next: "Correct the configuration, and run sluice doctor again.")
-        case .denied(let socket):
+        case .denied(let path):
             return unknown(
-                "permission_denied", "This user may not open the node's admin socket, \(socket).",
+                "permission_denied", "This user may not open \(path), so the node was not asked.",
                 next: "Run sluice doctor as the node's user, or with sudo.")
         case .silent(let reason):
             return unknown(

@@ -85,6 +85,12 @@ enum ResourceChecks {
             Finding(
                 .problem, .ports, "address_unavailable", about: key, on: [node],
                 "This machine cannot listen on \(address).", next: "Set \(key) to one of its addresses: ip address")
+        case .forbidden:
+            Finding(
+                .problem, .ports, "port_privileged", about: key, on: [node],
+                "The service may not listen on \(address), which is a privileged port.",
+                next: "Set \(key) to a port above 1023, or set both AmbientCapabilities and CapabilityBoundingSet to "
+                    + "CAP_NET_BIND_SERVICE under [Service]: sudo systemctl edit sluice")
         case .privileged:
             Finding(
                 .unknown, .ports, "port_not_checked", about: key, on: [node], "This user may not listen on \(address).",

@@ -24,7 +24,7 @@ enum VerdictChecks {
             let isIgnored = HealthReason(rawValue: entry.health.reason).map(ignored.contains) == true
             return (isIgnored ? nil : finding(entry)) ?? deadLetters(entry)
         }
-        return sources + verdicts + untried(entries)
+        return sources + verdicts + deadLettersOfRemoved(evidence) + untried(entries)
     }
 
     private static func finding(_ entry: HealthReport.Entry) -> Finding? {
@@ -53,6 +53,26 @@ enum VerdictChecks {
             "\(entry.kind.rawValue.capitalised) \(ShortForm.naming(entry.id)) has \(count.counting("dead letter")).",
             next: "Read them, and replay them once the cause is fixed: sluice ctl dlq show --action \(sink.asShellWord)"
         ).explaining(["\(Alarms.actions.rowsLost.name):\(entry.id)"])
+    }
+
+    /// Removed rules and actions have no verdict that would mention theirs.
+    private static func deadLettersOfRemoved(_ evidence: Evidence) -> [Finding] {
+        guard let entries = evidence.health?.verdicts else { return [] }
+        let present = Set(entries.map { $0.kind == .rule ? DeadLetter.sink(ofRule: $0.id) : $0.id })
+        let counts = Dictionary(
+            evidence.activities.flatMap { $0.activity.deadLetters ?? [:] }.map { ($0.key, $0.value) },
+            uniquingKeysWith: +)
+        let rulePrefix = DeadLetter.sink(ofRule: "")
+        return counts.filter { $0.value > 0 && !present.contains($0.key) }.sorted { $0.key < $1.key }.map {
+            sink, count in
+            let isRule = sink.hasPrefix(rulePrefix)
+            let id = String(sink.dropFirst(isRule ? rulePrefix.count : 0))
+            return Finding(
+                .warning, isRule ? .rules : .actions, "dead_letters", about: id,
+                "The removed \(isRule ? "rule" : "action") \(ShortForm.naming(id)) has \(count.counting("dead letter")).",
+                next: "Define it again and replay them, or purge them: sluice ctl dlq show --action \(sink.asShellWord)"
+            )
+        }
     }
 
     private static func source(_ source: SourceRecord, on node: String) -> Finding? {

@@ -5,11 +5,18 @@ import Glibc
 /// not keep a node from starting meanwhile.
 enum AddressProbe {
     /// - Parameter addresses: by configuration key. Unix sockets are left out, since binding creates a file.
-    static func blocked(among addresses: [String: String]) -> [Evidence.BlockedAddress] {
-        addresses.sorted { $0.key < $1.key }.compactMap { key, text in
+    static func blocked(among addresses: [String: String], for service: SystemdUnit?) -> [Evidence.BlockedAddress] {
+        let firstPort = service?.mayBindPrivilegedPorts == false ? firstUnprivilegedPort : 0
+        return addresses.sorted { $0.key < $1.key }.compactMap { key, text in
             guard let address = BindAddress(text), address.path == nil else { return nil }
-            return obstacle(to: address).map { .init(key: key, address: text, cause: $0) }
+            let cause = address.port > 0 && address.port < firstPort ? .forbidden : obstacle(to: address)
+            return cause.map { .init(key: key, address: text, cause: $0) }
         }
+    }
+
+    private static var firstUnprivilegedPort: Int {
+        let bytes = FileReading.bytes(ofFile: "/proc/sys/net/ipv4/ip_unprivileged_port_start") ?? []
+        return Int(String(decoding: bytes.dropLast(), as: UTF8.self)) ?? 1024
     }
 
     private static func obstacle(to address: BindAddress) -> Evidence.BlockedAddress.Cause? {

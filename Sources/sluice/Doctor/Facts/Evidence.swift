@@ -1,3 +1,4 @@
+import Broker
 import Control
 import Problems
 
@@ -8,7 +9,8 @@ struct Evidence {
         case stopped
         /// The configuration does not say where the node is.
         case unlocated
-        case denied(socket: String)
+        /// This user may not open the admin socket or the configuration.
+        case denied(path: String)
         case silent(reason: String)
     }
 
@@ -21,7 +23,13 @@ struct Evidence {
 
     /// An address of a stopped node that cannot be bound.
     struct BlockedAddress {
-        enum Cause { case inUse, privileged, unavailable }
+        enum Cause {
+            case inUse, unavailable
+            /// For this user.
+            case privileged
+            /// For the service.
+            case forbidden
+        }
 
         let key: String
         let address: String
@@ -54,8 +62,9 @@ struct Evidence {
     var gaps: [Gap] = []
     /// Nil unless the addresses were tried.
     var blockedAddresses: [BlockedAddress]?
-    /// Nil unless the node is stopped, and systemd runs it.
+    /// Nil unless systemd runs the node.
     var service: SystemdUnit?
+    var serviceFailure: ServiceFailure?
     var denials = Denials()
 
     /// None for a standalone node.
@@ -70,6 +79,11 @@ struct Evidence {
     var activities: [(node: String, activity: DoctorFacts.Activity)] {
         nodes.compactMap { facts in facts.activity.map { (facts.node, $0) } }
     }
+
+    var localInstallation: DoctorFacts.Installation? { nodes.first { $0.node == localNode }?.installation }
+
+    /// Of the node on this machine.
+    var isServing: Bool { activity(of: localNode)?.state == NodeState.serving.rawValue }
 
     func activity(of node: String) -> DoctorFacts.Activity? { nodes.first { $0.node == node }?.activity }
 

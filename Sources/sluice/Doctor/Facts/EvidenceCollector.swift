@@ -21,20 +21,35 @@ struct EvidenceCollector: Sendable {
     private static let areasOfAlarms: [Area] = [.alarms, .certificates, .rules]
     private static let areasOfCluster: [Area] = [.nodes, .links, .clocks, .versions, .loss]
 
+    private var environment: Environment { InstalledService.environment(ofConfiguration: file) }
+
     /// Changes the working directory to the configuration's folder, as a node does.
     func collect() -> Evidence {
         // If this fails, so does reading the file, which is then a finding.
         if let file { _ = chdir(URL(fileURLWithPath: file).deletingLastPathComponent().path) }
         let found = BackgroundWork(seconds: seconds) {
-            BrokerConfiguration.find(file: file, environment: .process(), catalogue: .full).configuration?.node
+            BrokerConfiguration.find(file: file, environment: environment, catalogue: .full).configuration?.node
         }.wait()
         // Reading the files reports why the node cannot be found.
         let node = try? found.get()
         var evidence = Evidence(localNode: node?.name ?? "this node", configurationFile: file)
         if let node {
             ask(dataDirectory: URL(fileURLWithPath: node.dataDirectory).path, &evidence)
+        } else if let file, Self.isDenied(file, R_OK) {
+            evidence.absence = .denied(path: file)
         } else {
             evidence.absence = .unlocated
+        }
+        if file.map(InstalledService.isConfigured) == true, let service = SystemdUnit.installed,
+            service.configurationFile != nil
+        {
+            evidence.service = service
+            do throws(ControlError) {
+                evidence.serviceFailure = try BackgroundWork(seconds: seconds) { ServiceFailure.current() }.wait().get()
+            } catch {
+                evidence.gaps.append(
+                    .init(node: evidence.localNode, areas: [.nodes], reason: "systemd was asked, but \(error.message)"))
+            }
         }
         if evidence.activity(of: evidence.localNode) == nil { readFiles(&evidence) }
         return evidence
@@ -84,21 +99,27 @@ struct EvidenceCollector: Sendable {
     private func readFiles(_ evidence: inout Evidence) {
         let name = evidence.localNode
         let isStopped = if case .stopped = evidence.absence { true } else { false }
+        // In a restart loop, the node holds its lock for a moment of each attempt.
+        let isProbed = isStopped || evidence.serviceFailure != nil
+        let service = isProbed ? evidence.service : nil
         let work = BackgroundWork(seconds: seconds) {
-            let facts = try DoctorFacts(readingFilesOf: name, configuration: file, withSupport: withSupport)
-            let addresses = isStopped ? facts.installation?.addresses : nil
-            let service = isStopped ? file.flatMap { SystemdUnit(configurationFile: $0) } : nil
+            let facts = try DoctorFacts(
+                readingFilesOf: name, configuration: file, environment: environment, withSupport: withSupport)
+            let blocked = (isProbed ? facts.installation : nil).map { installation in
+                AddressProbe.blocked(among: installation.addresses, for: service).filter {
+                    $0.cause != .inUse || isStopped && !DataDirectory.isLocked(installation.dataDirectory)
+                }
+            }
             let denials = service.flatMap { service in
                 facts.installation.map { PermissionProbe.denials($0, to: service) }
             }
-            return (facts: facts, blocked: addresses.map(AddressProbe.blocked), service: service, denials: denials)
+            return (facts: facts, blocked: blocked, denials: denials)
         }
         do throws(ControlError) {
             var found = try work.wait().get()
             found.facts.node = name
             evidence.nodes.append(found.facts)
             evidence.blockedAddresses = found.blocked
-            evidence.service = found.service
             evidence.denials = found.denials ?? .init()
         } catch {
             evidence.gaps.append(
@@ -108,11 +129,12 @@ struct EvidenceCollector: Sendable {
 
     private static func absence(_ dataDirectory: String, _ error: ControlError) -> Evidence.Absence {
         let socket = AdminSocket.path(dataDirectory: dataDirectory)
-        func isDenied(_ path: String, _ mode: Int32) -> Bool { access(path, mode) != 0 && errno == EACCES }
-        if isDenied(socket, W_OK) || isDenied(dataDirectory + "/sluice.lock", R_OK) { return .denied(socket: socket) }
+        if isDenied(socket, W_OK) || isDenied(dataDirectory + "/sluice.lock", R_OK) { return .denied(path: socket) }
         guard DataDirectory.isLocked(dataDirectory) else { return .stopped }
         return .silent(reason: access(socket, F_OK) == 0 ? reason(error) : "it is starting or stopping")
     }
+
+    private static func isDenied(_ path: String, _ mode: Int32) -> Bool { access(path, mode) != 0 && errno == EACCES }
 
     /// Without the error's own next step.
     private static func reason(_ error: ControlError) -> String {

@@ -15,17 +15,19 @@ struct DoctorText {
 
     var text: String { (findingLines + summaryLines).map { $0 + "\n" }.joined() }
 
+    /// Every problem is shown. Of many lesser findings with one code, the later ones share a line.
     private var findingLines: [String] {
         let all = report.findings + report.notes
-        let totals = Dictionary(all.map { ($0.code, 1) }, uniquingKeysWith: +)
-        var seen: [String: Int] = [:]
-        let lines = all.flatMap { finding -> [String] in
-            let earlier = seen[finding.code, default: 0]
-            seen[finding.code] = earlier + 1
-            guard earlier >= Self.maxPerCode else { return self.lines(finding) }
-            let more = totals[finding.code, default: 0] - earlier
-            let line = "\(label(finding.severity)) \(more) more; --json lists them. [\(finding.code.escaped)]"
-            return earlier == Self.maxPerCode ? [line] : []
+        let lesser = Dictionary(grouping: all.indices.filter { all[$0].severity != .problem }) { all[$0].code }
+        let lines = all.enumerated().flatMap { index, finding -> [String] in
+            let later = lesser[finding.code, default: []].dropFirst(Self.maxPerCode)
+            guard later.count > 1, finding.severity != .problem, let first = later.first, index >= first else {
+                return self.lines(finding)
+            }
+            guard index == first else { return [] }
+            let names = later.compactMap { all[$0].subject.map { ShortForm.naming($0) } }.joined(separator: ", ")
+            let more = "\(later.count) more" + (names.isEmpty ? "" : ": " + Self.safe(names))
+            return ["\(label(finding.severity)) \(more); --json lists them. [\(finding.code.escaped)]"]
         }
         return lines.isEmpty ? [] : lines + [""]
     }
