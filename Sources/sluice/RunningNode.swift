@@ -148,6 +148,9 @@ struct RunningNode {
         guard Self.mayStart(report) else {
             throw Failure("the rules are invalid; nothing was started")
         }
+        if !report.isActive, report.refusal == nil {
+            logger.error("The rule files were refused; the node starts with its last valid rules, if it has any.")
+        }
         if let refusal = report.refusal {
             Problems.print(line: "the rule files are waiting for the cluster: \(refusal)")
         }
@@ -162,10 +165,10 @@ struct RunningNode {
         do { try node.accept() } catch { throw Failure("\(error)") }
     }
 
-    /// Files that are wrong are the end of the start, unless a cluster has rules that can run. Files that the cluster has not
-    /// taken yet are offered again. [ADR-0036]
+    /// Invalid files end the start, unless earlier rules run or only secrets are missing. Files that the cluster has not
+    /// accepted yet are submitted again. [ADR-0036] [ADR-0063]
     private static func mayStart(_ report: RuleLoadReport) -> Bool {
-        report.isActive || report.refusal != nil || report.generation > 0
+        report.isActive || report.refusal != nil || report.generation > 0 || report.awaitsSecrets
     }
 
     /// Ends what runs already of a start that fails.

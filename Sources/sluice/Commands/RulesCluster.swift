@@ -82,20 +82,4 @@ extension Rules {
             try Rules.apply(.init(files: Rules.contents(files)), isDryRun: true, on: node)
         }
     }
-
-    struct Export: NodeCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "export", abstract: "Print the rules of the node or its cluster.")
-
-        @OptionGroup var target: NodeTarget
-
-        func run(on node: NodeSession) throws {
-            try node.show(RuleOperations.export, Empty()) { files in
-                files.map { file in
-                    let owner = file.owner.flatMap { $0.isEmpty ? nil : " of \($0)" } ?? ""
-                    return "# \(file.path)\(owner)\n---\n" + file.text + (file.text.utf8.last == 10 ? "" : "\n")
-                }.joined()
-            }
-        }
-    }
 }

@@ -50,6 +50,8 @@ package enum RuleOperations {
             self.path = path
             self.text = text
         }
+
+        package var isFromNode: Bool { owner.map(RuleOwner.isNode) ?? false }
     }
 
     package struct ApplyRequest: ControlMessage {
@@ -101,7 +103,7 @@ package enum RuleOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, counters, show, resetCounters, reload, apply, diff, export, history, rollBack,
+        list, counters, show, resetCounters, reload, apply, diff, export, files, history, rollBack,
     ]
 
     package static let list = ControlOperation<Empty, Listing>.query("rules.list") { plane, caller, _ in
@@ -206,6 +208,13 @@ package enum RuleOperations {
     /// Files from earlier versions may hold literal secrets, so this is for administrators.
     package static let export = ControlOperation<Empty, [File]>.query("rules.export", .administer) { plane, _, _ in
         plane.rules.editor.exported().map {
+            File(owner: $0, path: $1.path, text: String(decoding: $1.bytes, as: UTF8.self))
+        }
+    }
+
+    /// The same, for writing them into one folder.
+    package static let files = ControlOperation<Empty, [File]>.query("rules.files", .administer) { plane, _, _ in
+        plane.rules.editor.filesToWriteBack().map {
             File(owner: $0, path: $1.path, text: String(decoding: $1.bytes, as: UTF8.self))
         }
     }

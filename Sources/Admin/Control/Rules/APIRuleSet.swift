@@ -26,9 +26,13 @@ struct APIRuleSet {
     /// - Throws: if the object is defined in a file.
     func editable(_ id: String) throws(ControlError) -> RuleObjectDocument? {
         if let entry = catalog.entries[id], let origin = entry.origin {
+            let restore = "write it back with sluice rules export --to FOLDER"
             let next =
-                entry.owned.owner == RuleOwner.applied
-                ? "change that file and run sluice rules apply" : "change that file on \(entry.owned.owner)"
+                switch entry.owned.owner {
+                case RuleOwner.applied: "change that file and run sluice rules apply"
+                case let owner where OrphanedRules.isOwner(owner): "no node has that file; \(restore), and change it"
+                case let owner: "change that file on \(owner); if it is lost, \(restore)"
+                }
             throw ControlError(
                 .readOnly, "\(entry.document.label) is defined in \(origin), so it is read-only\nNext: \(next)",
                 details: ["file": .string(entry.owned.object.file), "line": .integer(Int(entry.owned.object.line))])

@@ -16,6 +16,8 @@ final class ClusterRules: RuleSource {
         var installed: RuleGeneration?
         /// The objects in this node's files, as last read without errors.
         var own: [RuleObject] = []
+        /// The hash of those files.
+        var ownHash: UInt64?
         var isRetryScheduled = false
         /// The members' committed bundles, indexed.
         var submitted: [RuleBundle: SubmittedRuleFiles] = [:]
@@ -25,10 +27,13 @@ final class ClusterRules: RuleSource {
 
     /// The hash submitted by a node that no longer reads files; it matches no files.
     private static let withdrawnOffer: UInt64 = 1
+    /// Of a submission that other changes overtake. Further attempts come after a pause, with an alarm.
+    private static let maxAttempts = 8
 
     private let meta: MetaStore
     private let installer: RuleInstaller
     private let status: RuleLoadStatus
+    private let record: RuleFileRecord
     private let follower: StateFollower
     private let alarms: AlarmTable
     private let logger: Logger
@@ -37,11 +42,12 @@ final class ClusterRules: RuleSource {
 
     init(
         _ store: MetaStore, local: LocalRuleStore, _ installer: RuleInstaller, _ status: RuleLoadStatus,
-        _ follower: StateFollower, alarms: AlarmTable, logger: Logger
+        _ record: RuleFileRecord, _ follower: StateFollower, alarms: AlarmTable, logger: Logger
     ) {
         meta = store
         self.installer = installer
         self.status = status
+        self.record = record
         self.follower = follower
         self.alarms = alarms
         self.logger = logger
@@ -67,12 +73,9 @@ final class ClusterRules: RuleSource {
     private func take(_ cluster: MetaState) {
         guard !meta.machine.isMoving else { return }
         importStandaloneRules(into: cluster)
-        let (own, isRetryScheduled) = current.withLock { ($0.own, $0.isRetryScheduled) }
+        let isRetryScheduled = current.withLock { $0.isRetryScheduled }
         // A node that has just joined submits its files first, so that its rules keep running.
-        let isNew =
-            options.readsFiles && cluster.isMember(options.nodeName) && cluster.offers[options.nodeName] == nil
-            && !own.isEmpty && !status.hasFailed
-        if isNew, submitFiles(again: false, installsFirst: false).isActive { return }
+        if awaitsSubmission(in: cluster), submitFiles(again: false, installsFirst: false).isActive { return }
         // A failed load commits nothing, so this does not loop.
         if status.hasHadValidFiles, !isRetryScheduled, compareFiles(cluster).needsResubmission {
             if !submitFiles(again: false).isActive { reviewDrift() }
@@ -80,6 +83,15 @@ final class ClusterRules: RuleSource {
         }
         install(meta.state)
         reviewDrift()
+    }
+
+    /// Whether the cluster has none of this node's files, or has files under its name that this installation lacks.
+    private func awaitsSubmission(in cluster: MetaState) -> Bool {
+        let (own, hash) = current.withLock { ($0.own, $0.ownHash) }
+        let offer = cluster.offers[options.nodeName]
+        guard let hash, offer != hash, cluster.isMember(options.nodeName), !status.hasFailed else { return false }
+        if own.isEmpty { return cluster.rules.bundles[options.nodeName] != nil }
+        return offer.map { !record.hasHad($0) } ?? true
     }
 
     /// Activates the committed rules. Objects that cannot run here raise an alarm; the others run.
@@ -123,19 +135,62 @@ final class ClusterRules: RuleSource {
         return report
     }
 
-    /// Objects that differ from another owner's active version are held back.
     private func submit(_ sources: [SourceFile], again: Bool) throws(MetaFailure) {
         let objects = SubmittedRuleFiles.index(sources)
-        current.withLock { $0.own = objects }
-        status.noteValidFiles()
-        let cluster = meta.state
-        let comparison = compareFiles(cluster)
         let hash = SubmittedRuleFiles.hash(sources)
-        let isKnown = cluster.offers[options.nodeName] == hash
-        let occasion: RuleFileComparison.Occasion = again ? .reloadCommand : isKnown ? .resubmission : .filesChanged
+        current.withLock { state in
+            state.own = objects
+            state.ownHash = hash
+        }
+        status.noteValidFiles()
+        let before = meta.state
+        // The cluster forgets a core node's offer when its data directory is replaced.
+        let offer = before.offers[options.nodeName]
+        record.note(sources, submitted: offer, isOwn: before.members[options.nodeName]?.role == .core)
+        for attempt in 1... {
+            let cluster = meta.state
+            do throws(MetaFailure) {
+                try submit(sources, objects, hash: hash, to: cluster, again: again)
+                for release in OrphanedRules.releasing(to: options.nodeName, from: before.rules.objects, in: meta.state)
+                {
+                    _ = try meta.commit(release)
+                }
+                return
+            } catch {
+                guard case .conflict = error, attempt < Self.maxAttempts,
+                    meta.state.rules.number != cluster.rules.number
+                else { throw error }
+            }
+        }
+    }
+
+    /// Objects that differ from another owner's active version are held back. Committed files that this installation
+    /// never had stay active. [ADR-0063]
+    private func submit(
+        _ sources: [SourceFile], _ objects: [RuleObject], hash: UInt64, to cluster: MetaState, again: Bool
+    ) throws(MetaFailure) {
+        let comparison = compareFiles(cluster)
+        let offer = cluster.offers[options.nodeName].flatMap { $0 == Self.withdrawnOffer ? nil : $0 }
+        let occasion: RuleFileComparison.Occasion =
+            again ? .reloadCommand : offer == hash ? .resubmission : .filesChanged
         let hasNothing = sources.isEmpty && cluster.rules.bundles[options.nodeName] == nil
         guard !hasNothing, occasion != .resubmission || comparison.needsResubmission else { return }
-        try commit(sources, comparison.submission(of: objects, on: occasion), hash: hash)
+        // The committed files differ from the offered ones after a rollback.
+        let known = [offer, comparison.previous?.hash].compactMap { $0 }
+        let areNew = known.first.map { !record.hasHad($0) } ?? !record.hasSeenChange
+        var submission = comparison.submission(of: objects, on: occasion, areNew: areNew)
+        guard known.isEmpty || !known.allSatisfy(record.hasHad) else {
+            return try commit(sources, submission, hash: hash)
+        }
+        submission.notes.removed = []
+        if let orphans = OrphanedRules.preserving(of: options.nodeName, before: submission.objects, in: cluster) {
+            _ = try meta.commit(orphans)
+            logger.warning(
+                "This node lacks rule files that the cluster has from it. Their rules stay active; sluice rules export --to FOLDER writes the files back.",
+                metadata: ["rules.files": "\(Set(orphans.objects.map(\.file)).sorted().joined(separator: ","))"])
+        }
+        // A new node may still be catching up, and so may not know what it would replace.
+        try commit(sources, submission, hash: hash, expected: cluster.rules.number)
     }
 
     /// For a node that has changed to `rules.source: cluster`: the objects that it owns stay active, and its copies of
@@ -155,14 +210,12 @@ final class ClusterRules: RuleSource {
     }
 
     /// Replaces this node's bundle. Blocks.
-    private func commit(_ sources: [SourceFile], _ submission: RuleFileComparison.Submission, hash: UInt64)
-        throws(MetaFailure)
-    {
-        var files = sources.map { RuleFileContent(path: $0.name, bytes: $0.bytes) }
-        // The notes must not cause a refusal of files that are within the limit.
-        if let notes = submission.notes.file, files.count < MetaLimits.files { files.append(notes) }
+    private func commit(
+        _ sources: [SourceFile], _ submission: RuleFileComparison.Submission, hash: UInt64, expected: UInt64? = nil
+    ) throws(MetaFailure) {
+        let files = submission.notes.added(to: sources.map { RuleFileContent(path: $0.name, bytes: $0.bytes) })
         _ = try meta.applyRules(
-            owner: options.nodeName, files: files, objects: submission.objects, offer: hash,
+            owner: options.nodeName, files: files, objects: submission.objects, offer: hash, expected: expected,
             time: follower.runtime.unixSeconds, by: options.nodeName, note: "rule files")
     }
 

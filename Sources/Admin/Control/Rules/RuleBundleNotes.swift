@@ -15,11 +15,11 @@ struct RuleBundleNotes {
     /// Ids of objects that were active as the node has them, until their owner changed or removed them.
     var outdated: Set<String> = []
 
-    /// Nil if there are no notes.
-    var file: RuleFileContent? {
+    /// The notes are left out if there are none, or if they would cause a refusal of files that are within the limit.
+    func added(to files: [RuleFileContent]) -> [RuleFileContent] {
         let lines = removed.sorted().map { "# removed \($0)\n" } + outdated.sorted().map { "# outdated \($0)\n" }
-        guard !lines.isEmpty else { return nil }
-        return RuleFileContent(path: Self.path, bytes: Array(lines.prefix(Self.maxNotes).joined().utf8))
+        guard !lines.isEmpty, files.count < MetaLimits.files else { return files }
+        return files + [RuleFileContent(path: Self.path, bytes: Array(lines.prefix(Self.maxNotes).joined().utf8))]
     }
 }
 

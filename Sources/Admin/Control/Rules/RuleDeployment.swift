@@ -77,10 +77,15 @@ package final class RuleDeployment: Sendable {
         follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName, runtime: node.runtime) { 0 }
         installer = RuleInstaller(node: node, options: options, environment: environment, logger: logger)
         status = RuleLoadStatus(alarms: node.alarms)
+        let record = RuleFileRecord(options, files: node.files, logger: logger)
+        let lastValid = LastValidRules(in: options.sinks.dataDirectory, files: node.files, logger: logger)
         if let store {
-            source = ClusterRules(store, local: local, installer, status, follower, alarms: node.alarms, logger: logger)
+            // The cluster has a member's last valid rules.
+            lastValid.remove()
+            source = ClusterRules(
+                store, local: local, installer, status, record, follower, alarms: node.alarms, logger: logger)
         } else {
-            source = StandaloneRules(local, installer, status, alarms: node.alarms)
+            source = StandaloneRules(local, installer, status, record, lastValid, alarms: node.alarms)
         }
         editor = RuleEditor(source, installer: installer, follower: follower)
     }

@@ -47,7 +47,10 @@ struct RuleDrift {
 
     var nextStep: String {
         switch kind {
-        case .inactive, .rolledBack, .ownedByFormerMember:
+        case .ownedByFormerMember:
+            "get the active version with sluice rules export --to FOLDER --overwrite, "
+                + "or activate this one with sluice ctl rules reload"
+        case .inactive, .rolledBack:
             "update or remove it in the file, or activate it with sluice ctl rules reload"
         case .ownedByCluster: "remove it from the file, or change it with sluice rules apply"
         case .ownedByAPI: "remove it from the file, or delete it through the API"

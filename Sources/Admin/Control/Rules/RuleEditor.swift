@@ -65,6 +65,9 @@ package final class RuleEditor: Sendable {
         apiEdits = follower.runtime.makeQueue("rule-edits")
     }
 
+    /// All objects with their owners and files.
+    var state: MetaState { source.state }
+
     /// Every active object as it is written.
     var catalog: RuleCatalog {
         let state = source.state

@@ -6,7 +6,7 @@ struct RuleFileComparison {
     private let node: String
     private let cluster: MetaState
     /// This node's committed files, even if a rollback has restored them.
-    private let previous: SubmittedRuleFiles?
+    let previous: SubmittedRuleFiles?
     /// The committed files of the other members, except those that are not what the member submitted last.
     private let others: [(node: String, files: SubmittedRuleFiles)]
 
@@ -40,9 +40,11 @@ struct RuleFileComparison {
     }
 
     /// Holds back the objects that conflict with another owner's active version, and outdated copies.
-    /// - Parameter own: the objects in this node's files.
-    func submission(of own: [RuleObject], on occasion: Occasion) -> Submission {
-        let outdated = outdated(among: own)
+    /// - Parameters:
+    ///   - own: the objects in this node's files.
+    ///   - areNew: whether they came with a new installation, and so may be older than the cluster's rules.
+    func submission(of own: [RuleObject], on occasion: Occasion, areNew: Bool = false) -> Submission {
+        let outdated = outdated(among: own).union(areNew ? own.filter(mayBeStale).map(\.id) : [])
         let objects = own.filter {
             !conflicts($0, on: occasion) && (occasion == .reloadCommand || !outdated.contains($0.id))
         }
@@ -69,7 +71,7 @@ struct RuleFileComparison {
 
     private var listed: Set<String> { Set(cluster.rules.bundles[node]?.objects.map(\.id) ?? []) }
 
-    private func isActive(_ object: RuleObject) -> Bool { cluster.rules.objects[object.id]?.object.hash == object.hash }
+    private func isActive(_ object: RuleObject) -> Bool { cluster.isActive(object) }
 
     private func conflicts(_ object: RuleObject, on occasion: Occasion) -> Bool {
         guard let owner = cluster.rules.objects[object.id]?.owner, owner != node, !isActive(object) else {
@@ -90,6 +92,15 @@ struct RuleFileComparison {
                 && (owner.map(RuleOwner.isNode) ?? RuleIndex.actsAlone(id: object.id))
         }
         return Set(outdated.map(\.id))
+    }
+
+    /// Whether it would replace a version that no other member protects, or bring back what this node's name has deleted.
+    private func mayBeStale(_ object: RuleObject) -> Bool {
+        guard let owner = cluster.rules.objects[object.id]?.owner else {
+            return RuleIndex.actsAlone(id: object.id)
+                && cluster.history.contains { $0.bundles[node]?.objects.contains { $0.id == object.id } ?? false }
+        }
+        return !isActive(object) && (owner == node || RuleOwner.isNode(owner) && !cluster.isMember(owner))
     }
 
     /// The ids that other nodes' files keep active, including the files of former members.

@@ -24,6 +24,11 @@ package struct RuleLoadReport: Sendable {
     package var changes = ActiveRules.Changes()
     package var files: [String] = []
 
+    /// Whether the files lack only secrets, which take a running node to set. [ADR-0064]
+    package var awaitsSecrets: Bool {
+        isRefused && problems.hasErrors && problems.allSatisfy { $0.severity != .error || $0.code == .secretNotSet }
+    }
+
     /// One line per reason for refusing the files.
     package var errors: [String] {
         (problems + failedTests).filter { $0.severity == .error }.map(\.headline) + [sinkFailure].compactMap { $0 }
@@ -82,7 +87,7 @@ final class RuleLoadStatus: Sendable {
     func fail(_ report: RuleLoadReport) {
         let failure = report.errors.first ?? ""
         state.withLock { $0.lastFailure = failure }
-        guard report.generation > 0 || hasHadValidFiles else { return }
+        guard report.generation > 0 || report.awaitsSecrets || hasHadValidFiles else { return }
         alarms.activate(Alarms.rules.notLoaded(.invalid(errors: report.errors, generation: report.generation)))
     }
 

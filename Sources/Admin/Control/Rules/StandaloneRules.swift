@@ -11,8 +11,8 @@ import Synchronization
 
 /// The rules of a node without a cluster: its files, plus the applied and API-made objects in its data directory.
 ///
-/// The files are never stored, so the cluster's size limits do not apply to them. If a file and the store define the
-/// same object, the stored one runs.
+/// The files are not part of the store, so the cluster's size limits do not apply to them. If a file and the store define
+/// the same object, the stored one runs. A node that starts with invalid files runs the last valid ones.
 final class StandaloneRules: RuleSource {
     private struct Files {
         /// As last activated.
@@ -24,14 +24,21 @@ final class StandaloneRules: RuleSource {
     let store: any RuleStore
     private let installer: RuleInstaller
     private let status: RuleLoadStatus
+    private let record: RuleFileRecord
+    private let lastValid: LastValidRules
     private let alarms: AlarmTable
     private let files = Mutex(Files())
     private var nodeName: String { installer.compiler.options.nodeName }
 
-    init(_ store: LocalRuleStore, _ installer: RuleInstaller, _ status: RuleLoadStatus, alarms: AlarmTable) {
+    init(
+        _ store: LocalRuleStore, _ installer: RuleInstaller, _ status: RuleLoadStatus, _ record: RuleFileRecord,
+        _ lastValid: LastValidRules, alarms: AlarmTable
+    ) {
         self.store = store
         self.installer = installer
         self.status = status
+        self.record = record
+        self.lastValid = lastValid
         self.alarms = alarms
     }
 
@@ -49,15 +56,49 @@ final class StandaloneRules: RuleSource {
 
     func load(again: Bool) -> RuleLoadReport {
         var (sources, loaded, report) = installer.compiler.examineFiles(in: store.state)
+        if !report.isRefused, let folder = record.lostFolder(given: sources) {
+            report.problems.append(Self.problem(lostFolder: folder))
+            report.isRefused = true
+        }
         if !report.isRefused {
             do throws(SinkFailure) {
                 (report.changes, report.heldBack) = try install(sources, loaded, filesMayFail: false)
                 report.isActive = true
             } catch { report.sinkFailure = "an action could not be started: \(error.reason)" }
         }
+        if !report.isActive, installer.generation == 0 { installLastValid(after: &report) }
         report.generation = installer.generation
-        if report.isActive { status.succeed() } else { status.fail(report) }
+        guard report.isActive else {
+            status.fail(report)
+            return report
+        }
+        record.note(sources)
+        lastValid.store(sources)
+        status.noteValidFiles()
+        status.succeed()
         return report
+    }
+
+    /// They run whole or not at all: without one of its rules, the node would acknowledge messages and drop their rows.
+    private func installLastValid(after report: inout RuleLoadReport) {
+        let options = installer.compiler.loadOptions(in: store.state)
+        // While the files wait for secrets, the stored rules run.
+        for sources in [lastValid.read(), report.awaitsSecrets ? [] : nil].compactMap({ $0 }) {
+            let loaded = RuleFileLoader.load(sources, options)
+            guard !loaded.problems.hasErrors else { continue }
+            do throws(SinkFailure) { _ = try install(sources, loaded, filesMayFail: false) } catch {
+                report.sinkFailure = report.sinkFailure ?? "an action could not be started: \(error.reason)"
+            }
+            return
+        }
+    }
+
+    private static func problem(lostFolder path: String) -> ConfigProblem {
+        ConfigProblem(
+            .unreadableFile, "the folder that had the rule files is missing, or an empty one is in its place",
+            hint:
+                "mount it, or run sluice rules export --to \(path); to run no rules, put a file with only `version: 1` there",
+            in: SourceFile(name: path, bytes: []), at: SourcePosition(line: 1, column: 1))
     }
 
     func installCommitted() {

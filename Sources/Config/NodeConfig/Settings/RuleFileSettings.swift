@@ -11,7 +11,7 @@ package struct RuleFileSettings: Sendable {
     package var pathsAreDefault: Bool
     package var source: Source
     package var testsOnLoad: TestsOnLoad
-    /// Whether a node that starts with wrong files, on the cluster's rules, is not ready until they are right.
+    /// Whether a node that starts with wrong files, on its last valid rules, is not ready until they are right.
     package var requiresValid: Bool
     package var ignoresSysMessages: Bool
     package var deadLetters: DeadLetterSettings
@@ -31,8 +31,8 @@ package struct RuleFileSettings: Sendable {
             doc: "Whether inline tests must pass before rules are activated.")
         requiresValid = keys.declare(
             "require_valid", .bool, default: false, emqx: .absent,
-            doc: "Whether a node that starts with invalid rule files, and runs the cluster's rules, is not ready "
-                + "(`/readyz`) until they are fixed. A node without cluster rules does not start in either case.")
+            doc: "Whether a node that starts with invalid rule files, and runs the last valid rules, is not ready "
+                + "(`/readyz`) until they are fixed. A node without such rules does not start in either case.")
         deadLetters = DeadLetterSettings(
             keys.group(
                 "dead_letters", doc: "Limits for rows that could not be delivered, and messages on which a rule failed."
