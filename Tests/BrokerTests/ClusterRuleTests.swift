@@ -19,7 +19,10 @@ import Testing
         private let directory: String
         private var files: Set<String> = []
 
-        init(_ name: String, _ log: SharedLog, variables: [String: String] = [:], readsFiles: Bool = true) throws {
+        init(
+            _ name: String, _ log: SharedLog, variables: [String: String] = [:], readsFiles: Bool = true,
+            id: UInt64? = nil
+        ) throws {
             self.name = name
             var template = Array("/tmp/sluice-cluster-XXXXXX".utf8CString)
             directory = try #require(mkdtemp(&template).map { String(cString: $0) })
@@ -45,7 +48,7 @@ import Testing
             try store.change(
                 .putMember(
                     ClusterMember(
-                        name: name, id: metaHash(name.utf8), role: .core, address: "", joined: 1, version: "1",
+                        name: name, id: id ?? metaHash(name.utf8), role: .core, address: "", joined: 1, version: "1",
                         featureLevel: 1)))
         }
 
@@ -243,6 +246,64 @@ import Testing
         try two.awaitDrift("sluice ctl rules reload")
         #expect(two.running == ["r1@2", "r2@3"])
         #expect(two.rules.load(again: true).changes.changed == ["r1"])
+    }
+
+    /// A new server with the name of a node that had the rules r1 and r2, and had deleted r3.
+    private func replacedOwner(name: String = "n1@h") throws -> Rig {
+        do {
+            let old = try Rig("n1@h", log)
+            old.load(["a.yaml": rule("r1"), "b.yaml": rule("r2"), "c.yaml": rule("r3")])
+            old.load(["c.yaml": nil])
+            try old.store.change(.removeMember(name: "n1@h", id: metaHash("n1@h".utf8), time: 2))
+        }
+        return try Rig(name, log, id: 2)
+    }
+
+    @Test func `A replaced server deletes no rule whose file it never had`() throws {
+        let new = try replacedOwner()
+        new.load()
+        #expect(new.rules.load(again: true).isActive)
+        new.load(["a.yaml": rule("r4")])
+        new.load(["a.yaml": nil])
+        #expect(new.running == ["r1@1", "r2@1"])
+        try new.awaitDrift(nil)
+    }
+
+    @Test func `A rollback to the files of a replaced server does not make them the new server's`() throws {
+        let new = try replacedOwner()
+        new.load()
+        _ = try new.rules.editor.rollBack(to: 1, by: "test")
+        new.load(["d.yaml": rule("r4")])
+        #expect(new.running == ["r1@1", "r2@1", "r3@3", "r4@4"])
+    }
+
+    @Test(arguments: ["n1@h", "n2@h"]) func `Files that are written back are owned as usual`(name: String) throws {
+        let new = try replacedOwner(name: name)
+        new.load()
+        new.load(["a.yaml": rule("r1"), "b.yaml": rule("r2")])
+        new.load(["a.yaml": nil, "b.yaml": rule("r2", "SELECT qos FROM \"t/#\"")])
+        #expect(new.running == ["r2@3"])
+        try new.awaitDrift(nil)
+    }
+
+    @Test func `The last copy of a replaced server's file can be deleted`() throws {
+        try Rig("n1@h", log).load(["a.yaml": rule("r1")])
+        let two = try Rig("n2@h", log)
+        two.load(["a.yaml": rule("r1")])
+        try two.store.change(.removeMember(name: "n1@h", id: metaHash("n1@h".utf8), time: 2))
+        try Rig("n1@h", log, id: 2).load()
+        two.load(["a.yaml": nil])
+        #expect(two.running.isEmpty && two.store.state.rules.bundles.isEmpty)
+    }
+
+    @Test func `The stale files of a new server change nothing until they are reloaded`() throws {
+        let new = try replacedOwner()
+        new.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\""), "c.yaml": rule("r3")])
+        new.load(["d.yaml": rule("r4")])
+        #expect(new.running == ["r1@1", "r2@1", "r4@3"])
+        try new.awaitDrift("sluice rules export --to")
+        #expect(new.rules.load(again: true).isActive)
+        #expect(new.running == ["r1@4", "r2@1", "r3@4", "r4@3"])
     }
 
     @Test func `The copies of a node that stops reading files no longer count`() throws {

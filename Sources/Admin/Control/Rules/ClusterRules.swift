@@ -147,18 +147,20 @@ final class ClusterRules: RuleSource {
         // The cluster forgets a core node's offer when its data directory is replaced.
         let offer = before.offers[options.nodeName]
         record.note(sources, submitted: offer, isOwn: before.members[options.nodeName]?.role == .core)
+        func releaseCopies() throws(MetaFailure) {
+            for release in OrphanedRules.releasing(to: options.nodeName, from: before.rules.objects, in: meta.state) {
+                _ = try meta.commit(release)
+            }
+        }
         for attempt in 1... {
-            let cluster = meta.state
+            let generation = meta.state.rules.number
             do throws(MetaFailure) {
-                try submit(sources, objects, hash: hash, to: cluster, again: again)
-                for release in OrphanedRules.releasing(to: options.nodeName, from: before.rules.objects, in: meta.state)
-                {
-                    _ = try meta.commit(release)
-                }
-                return
+                try releaseCopies()
+                try submit(sources, objects, hash: hash, to: meta.state, again: again)
+                return try releaseCopies()
             } catch {
                 guard case .conflict = error, attempt < Self.maxAttempts,
-                    meta.state.rules.number != cluster.rules.number
+                    meta.state.rules.number != generation
                 else { throw error }
             }
         }

@@ -10,35 +10,36 @@ enum OrphanedRules {
 
     static func isOwner(_ owner: String) -> Bool { owner.contains(mark) }
 
-    /// Moves the objects that only the node's committed files keep active, and that its next submission lacks.
+    /// Moves the active objects of the node's committed files that its next submission lacks. Other nodes' copies do not
+    /// count, since those nodes may be losing their files at the same moment.
     /// - Returns: nil if there are none.
     static func preserving(of node: String, before next: [RuleObject], in cluster: MetaState) -> RuleCommit? {
         guard let bundle = cluster.rules.bundles[node] else { return nil }
-        let others = cluster.rules.bundles.filter { $0.key != node }.values.flatMap(\.objects)
-        let held = Set((next + others).filter(cluster.isActive).map(\.id))
+        let held = Set(next.filter(cluster.isActive).map(\.id))
         let lost = bundle.objects.filter { cluster.isActive($0) && !held.contains($0.id) }
         guard !lost.isEmpty else { return nil }
         let hash = SubmittedRuleFiles.hash(SubmittedRuleFiles.sources(of: bundle, in: cluster))
         // An owner has at most 256 bytes.
         let owner = String(decoding: node.utf8.prefix(200), as: UTF8.self) + mark + metaHex(hash).suffix(8) + ")"
-        let earlier = cluster.rules.bundles[owner]?.objects.filter(cluster.isActive) ?? []
+        let earlier = cluster.rules.bundles[owner]?.objects.filter { cluster.isActive($0) && !lost.contains($0) } ?? []
         return RuleCommit(
             owner: owner, files: cluster.files(of: node).filter { $0.path != RuleBundleNotes.path },
             objects: earlier + lost, expected: cluster.rules.number, by: node)
     }
 
-    /// Withdraws the copies that would keep an object active after the node, its new owner, has deleted it: those among
-    /// lost files, and those of the removed core node from which it took the object. A stopped replicant's copies stay.
+    /// Withdraws the copies that would keep an object active after the node has deleted it: those among lost
+    /// files, and those of the removed core node from which it took the object. A stopped replicant's copies stay.
     /// - Parameter before: the active objects before the node's submission.
     static func releasing(to node: String, from before: [String: OwnedRuleObject], in cluster: MetaState)
         -> [RuleCommit]
     {
-        cluster.rules.bundles.sorted { $0.key < $1.key }.compactMap { owner, bundle in
+        let held = Set(cluster.rules.bundles[node]?.objects.filter(cluster.isActive).map(\.id) ?? [])
+        return cluster.rules.bundles.sorted { $0.key < $1.key }.compactMap { owner, bundle in
             guard owner != node, RuleOwner.isNode(owner), !cluster.isMember(owner), cluster.offers[owner] == nil else {
                 return nil
             }
-            let taken = Set(bundle.objects.map(\.id)).filter {
-                cluster.rules.objects[$0]?.owner == node && (isOwner(owner) || before[$0]?.owner == owner)
+            let taken = held.intersection(bundle.objects.map(\.id)).filter {
+                isOwner(owner) || before[$0]?.owner == owner && cluster.rules.objects[$0]?.owner == node
             }
             guard !taken.isEmpty else { return nil }
             let objects = bundle.objects.filter { !taken.contains($0.id) }
