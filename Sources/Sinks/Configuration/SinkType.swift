@@ -142,8 +142,8 @@ package protocol SinkType: Sendable {
     var placeholderNames: TemplateSyntax.Names { get }
     /// The `thread` of its definitions.
     var sharedThread: SinkDefinition.SharedThread? { get }
-    /// The `responseClasses` of its definitions, if it sends to a server.
-    var responseClasses: [String] { get }
+    /// The `responseClasses` of its definitions, unless they are those that all servers have.
+    var responseClasses: [String]? { get }
 
     /// Nil if the action, as it is written, names none.
     func connectorReference(in action: YAMLNode) -> ConnectorReference?
@@ -180,7 +180,7 @@ extension SinkType {
     package var probeParameters: [String: String]? { nil }
     package var placeholderNames: TemplateSyntax.Names { .narrow }
     package var sharedThread: SinkDefinition.SharedThread? { nil }
-    package var responseClasses: [String] { AttemptRecorder.responseClasses }
+    package var responseClasses: [String]? { nil }
     package func connectorReference(in action: YAMLNode) -> ConnectorReference? {
         guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
         return ConnectorReference(type: name, node: node, isEssential: true)

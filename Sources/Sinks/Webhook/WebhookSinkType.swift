@@ -94,7 +94,7 @@ struct WebhookSinkType: SinkType {
     }
 
     var sharedThread: SinkDefinition.SharedThread? { .http }
-    var responseClasses: [String] { ResponseJudge.classes }
+    var responseClasses: [String]? { ResponseJudge.classes }
 
     func destination(_ action: SinkConfiguration) -> String {
         [

@@ -39,7 +39,8 @@ def restart(node, **variables: str) -> None:
 def test_another_node_sends_the_rows_of_a_new_node_without_the_variables(cluster, client, faulty_receiver, role):
     receiver = faulty_receiver()
     first = cluster("n1", env={"TOKEN": "t", "URL": f"{receiver.url}/url"})
-    first.write_rules("r.yaml", rules(header={"url": f"{receiver.url}/header", "headers": TOKEN}, url={"url": "${env:URL}"}))
+    with_header = {"url": f"{receiver.url}/header", "headers": TOKEN}
+    first.write_rules("r.yaml", rules(header=with_header, url={"url": "${env:URL}"}))
     wait_for(lambda: rule_ids(first) == ["header", "url"])
     second = cluster("n2", role=role)
     join(second, first)
@@ -48,7 +49,8 @@ def test_another_node_sends_the_rows_of_a_new_node_without_the_variables(cluster
     publisher = client(second)
     for topic in ("header", "url"):
         publish(publisher, topic, 0)
-        wait_for(lambda: numbers(receiver, f"/{topic}") == list(range(10)), 20, lambda: f"{topic}\n{second.output}")
+    wait_for(lambda: len(receiver.accepted) == 20, 20, lambda: f"20 rows\n{second.output}")
+    assert numbers(receiver, "/header") == numbers(receiver, "/url") == list(range(10))
     assert {request.headers["x-token"] for request in receiver.accepted if request.path == "/header"} == {"t"}
 
     wait_for(lambda: any(alarm.startswith("peer_rules_incomplete:n2") for alarm in alarms(first)))

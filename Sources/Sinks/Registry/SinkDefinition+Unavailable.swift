@@ -43,7 +43,7 @@ extension SinkDefinition {
         storesReplyRequests = action[ReplyFields.reply.name]?.isNull == false
         // A worker keeps its thread and its delivery log when the action becomes available.
         thread = type.sharedThread
-        if canReplicate { responseClasses = type.responseClasses }
+        if canReplicate { responseClasses = type.responseClasses ?? AttemptRecorder.responseClasses }
     }
 
     /// The keys that concern the queue. A key that lacks its value has its default.
