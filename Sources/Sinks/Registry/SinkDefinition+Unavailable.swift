@@ -13,15 +13,18 @@ extension SinkDefinition {
         _ environment: SinkEnvironment
     ) {
         let reason = "the node \(environment.nodeName) cannot run the action: \(cause)"
-        let values = Self.queueValues(of: action)
-        let buffer = values[DeliveryFields.replicableBuffer]
+        let buffer = Self.values(of: DeliveryFields.Buffer.replicable, in: action[DeliveryFields.replicableBuffer.name])
+        let resource = Self.values(of: DeliveryFields.Resource.all, in: action[DeliveryFields.resource.name])
         let canReplicate =
             type.actionFields.field(named: DeliveryFields.replicableBuffer.name)?.nested?
             .field(named: DeliveryFields.Buffer.replicate.name) != nil
         var worker = WorkerSettings()
         worker.setDefaultBuffer(worker.maxBytes, environment)
-        worker.readResourceOptions(values)
-        worker.readBufferAndBatch(values, environment)
+        if let size = buffer[DeliveryFields.Buffer.maximumBytes] ?? resource[DeliveryFields.Resource.maximumBufferBytes]
+        {
+            worker.maxBytes = size.bytes
+        }
+        worker.onFull = buffer[DeliveryFields.Buffer.onFull]
         // Also with `mode: memory`, since the remedy may be a restart.
         worker.isStored = environment.hasStore
         if canReplicate, buffer[DeliveryFields.Buffer.mode] != "memory" {
@@ -30,7 +33,7 @@ extension SinkDefinition {
         // The node that sends the rows applies `max_age`.
         worker.maxAge = nil
         worker.order =
-            switch values[DeliveryFields.order] {
+            switch Self.values(of: FieldSet("", [DeliveryFields.order]), in: action)[DeliveryFields.order] {
             case .none: .none
             case .client: .client
             case .topic: .topic
@@ -46,20 +49,12 @@ extension SinkDefinition {
         if canReplicate { responseClasses = type.responseClasses ?? AttemptRecorder.responseClasses }
     }
 
-    /// The keys that concern the queue. A key that lacks its value has its default.
-    private static func queueValues(of action: YAMLNode) -> ConfigValues {
-        func resolved(_ node: YAMLNode) -> YAMLNode {
-            guard let entries = node.entries else { return node }
-            var node = node
-            node.content = .mapping(
-                entries.filter { !$0.value.isUnresolved }.map { YAMLEntry(key: $0.key, value: resolved($0.value)) })
-            return node
-        }
-        let fields = FieldSet("", [DeliveryFields.replicableBuffer, DeliveryFields.resource, DeliveryFields.order])
-        var node = resolved(action)
-        node.content = .mapping((node.entries ?? []).filter { fields.field(named: $0.name) != nil })
+    /// Reads fields that are neither required nor groups. A key that lacks its value has its default.
+    private static func values(of fields: FieldSet, in mapping: YAMLNode?) -> ConfigValues {
+        guard var mapping, let entries = mapping.entries else { return .defaults }
+        mapping.content = .mapping(entries.filter { !$0.value.isUnresolved && fields.field(named: $0.name) != nil })
         var reportedByLoader = ReadContext()
-        return fields.read(node, &reportedByLoader) ?? .defaults
+        return fields.read(mapping, &reportedByLoader) ?? .defaults
     }
 }
 
