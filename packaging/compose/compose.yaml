@@ -13,6 +13,10 @@ x-core: &core
   image: sluice:latest
   pull_policy: never
   stop_grace_period: 1m
+  # The default bounds of queues and retained messages follow this limit.
+  mem_limit: 1g
+  # Variables for ${env:…} in rule files.
+  env_file: .env
   ulimits: {nofile: 65536}
   # Repeats the Dockerfile's check, which an image from `make image` does not carry.
   healthcheck:
@@ -56,11 +60,12 @@ services:
     user: "101:101"
     entrypoint: [nginx, -e, stderr, -g, "daemon off; pid /tmp/nginx.pid;"]
     tmpfs: [/tmp]
+    mem_limit: 512m
     ulimits: {nofile: 65536}
     networks: {default: {ipv4_address: 172.28.83.10}}
     volumes:
       - ./nginx.conf:/etc/nginx/nginx.conf:ro
-    # Remove 127.0.0.1 to accept clients from other machines.
+    # These ports have no TLS, so only this machine may reach them.
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8083:8083", "127.0.0.1:18083:18083"]
     depends_on:
       n1: {condition: service_healthy}
@@ -71,6 +76,7 @@ services:
     <<: *locked-down
     build: receiver
     init: true
+    mem_limit: 128m
     networks: {default: {ipv4_address: 172.28.83.20}}
 
 networks:

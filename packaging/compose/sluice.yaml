@@ -17,8 +17,15 @@ listeners:
 authentication:
   - {mechanism: password_based, backend: built_in_database}
 
+# A client may use no topic until a rule of `sluice ctl acl` or the dashboard allows it.
+authorization:
+  no_match: deny
+  sources: [{type: built_in_database}]
+
 dashboard:
   listeners: {http: {bind: "${node:host}:18083"}}
+  # Login limits and the audit log use the address that nginx names.
+  proxy_trusted_addresses: [172.28.83.10]
 
 rules:
   paths: [rules]

@@ -36,6 +36,8 @@ spec:
         - name: sluice
           image: sluice
           imagePullPolicy: IfNotPresent
+          # Variables for ${env:…} in rule files. Cores and replicants need the same ones.
+          envFrom: [{secretRef: {name: sluice-env, optional: true}}]
           env:
             - {name: CLUSTER_COOKIE, valueFrom: {secretKeyRef: {name: sluice-cookie, key: cookie}}}
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -50,7 +52,9 @@ spec:
           livenessProbe: {httpGet: {path: /healthz, port: health}, timeoutSeconds: 5}
           readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 2}
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
+            requests: {cpu: 500m, memory: 1Gi}
+            # The default bounds of queues and retained messages follow this limit.
+            limits: {memory: 1Gi}
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

@@ -1,10 +1,12 @@
-# Replicants add connections and get their rules from the cores. They have no persistent volume.
+# Replicants add connections and get their rules from the cores. Each has a volume for the rows that it buffers itself.
 apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet
 metadata:
   name: sluice-replicant
 spec:
   replicas: 1
+  serviceName: sluice-replicants
+  podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: sluice, app.kubernetes.io/component: replicant}
   template:
@@ -32,11 +34,12 @@ spec:
         - name: sluice
           image: sluice
           imagePullPolicy: IfNotPresent
+          # Variables for ${env:…} in rule files. Cores and replicants need the same ones.
+          envFrom: [{secretRef: {name: sluice-env, optional: true}}]
           env:
             - {name: CLUSTER_COOKIE, valueFrom: {secretKeyRef: {name: sluice-cookie, key: cookie}}}
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: SLUICE_NODE__NAME, value: "$(POD)@$(POD_IP)"}
+            - {name: SLUICE_NODE__NAME, value: "$(POD)@$(POD).sluice-replicants"}
             - {name: SLUICE_NODE__ROLE, value: replicant}
             - {name: SLUICE_RULES__SOURCE, value: cluster}
           ports:
@@ -49,7 +52,9 @@ spec:
           livenessProbe: {httpGet: {path: /healthz, port: health}, timeoutSeconds: 5}
           readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 2}
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
+            requests: {cpu: 500m, memory: 1Gi}
+            # The default bounds of queues and retained messages follow this limit.
+            limits: {memory: 1Gi}
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -59,4 +64,10 @@ spec:
             - {name: config, mountPath: /etc/sluice/sluice.yaml, subPath: sluice.yaml, readOnly: true}
       volumes:
         - {name: config, configMap: {name: sluice-config}}
-        - {name: data, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 5Gi}

@@ -10,7 +10,19 @@ spec:
   ports:
     - {name: cluster, port: 5370}
 ---
-# Clients reach every ready node. Use `type: LoadBalancer` for clients outside the cluster.
+# Gives each replicant its name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: sluice-replicants
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: sluice, app.kubernetes.io/component: replicant}
+  ports:
+    - {name: cluster, port: 5370}
+---
+# Clients reach every ready node. This Service and the next have no TLS, so they stay inside the Kubernetes cluster.
 apiVersion: v1
 kind: Service
 metadata:

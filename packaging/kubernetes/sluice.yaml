@@ -10,12 +10,18 @@ cluster:
   expected_cores: 3
   close_listeners: true
 
+# These have no TLS, so services.yaml keeps them inside the Kubernetes cluster.
 listeners:
   tcp: {default: {bind: "0.0.0.0:1883"}}
   ws: {default: {bind: "0.0.0.0:8083"}}
 
 authentication:
   - {mechanism: password_based, backend: built_in_database}
+
+# A client may use no topic until a rule of `sluice ctl acl` or the dashboard allows it.
+authorization:
+  no_match: deny
+  sources: [{type: built_in_database}]
 
 dashboard:
   listeners: {http: {bind: "0.0.0.0:18083"}}
