@@ -1,13 +1,14 @@
 ##@ Long runs
 
 SOAK_PARTS := soak-integration soak-browser soak-released durability check-counts soak-unit soak-fuzz test-upgrade \
-    sanitize-thread sanitize-address debian-13
+    soak-systemd sanitize-thread sanitize-address debian-13
 # These have no deadlines, so they use the CPU time that the others leave idle.
 IDLE_PARTS := planted-faults simulation-coverage soak-seeds check-consumer
 PARTS ?= $(SOAK_PARTS) $(IDLE_PARTS)
 RESUME ?=
 SOAK_SEEDS ?= 100
 SOAK_RESULTS ?= .build-soak
+SYSTEMD_TESTS := Tests/Integration/installation/test_systemd.py
 # For a binary that is built once: whole modules without optimisation compile fastest, but not incrementally.
 ONE_TIME_BUILD := $(SWIFT_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo --product sluice
 
@@ -23,7 +24,7 @@ soak-integration:
 	@scripts/fetch-server.sh minio
 	@scripts/fetch-server.sh mysql
 	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal $(PYTEST_ARGS) \
-	    --junitxml=$(SOAK_RESULTS)/integration.xml --soak-only Tests/Integration
+	    --junitxml=$(SOAK_RESULTS)/integration.xml --soak-only Tests/Integration --ignore $(SYSTEMD_TESTS)
 
 soak-browser:
 	@scripts/setup.sh browser
@@ -125,6 +126,12 @@ sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills a
 check-consumer: ## build a package that depends on RuleEngine by version
 	@scripts/setup.sh build
 	@scripts/check-consumer.sh
+
+.PHONY: soak-systemd
+soak-systemd: build $(VENV)/ready ## install a cluster under real systemd, and replace each server by the manual (needs root)
+	@scripts/setup.sh install soak-systemd
+	scripts/systemd-root.sh
+	timeout 3000 $(PYTEST) $(SYSTEMD_TESTS) $(PYTEST_ARGS)
 
 .PHONY: debian-13
 debian-13: ## run `make run` and `make test` on HEAD in a new Debian 13 root (needs root)

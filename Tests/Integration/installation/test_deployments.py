@@ -2,8 +2,10 @@
 configurations run as plain processes on loopback addresses."""
 
 import contextlib
+import http.client
 import json
 import re
+import shlex
 import shutil
 import socket
 import subprocess
@@ -16,7 +18,7 @@ import yaml
 from support.broker import ROOT, binary, clean_environment, free_port, run_sluice, short_folder
 from support.mqtt import Client
 from support.nginx import PROGRAM, STREAM
-from support.waiting import wait_for
+from support.waiting import HANG_TIMEOUT, wait_for
 
 COMPOSE = ROOT / "packaging/compose"
 KUBERNETES = ROOT / "packaging/kubernetes"
@@ -80,11 +82,11 @@ def test_the_files_conform_to_the_schemas_of_compose_and_kubernetes():
 
 @pytest.mark.parametrize(
     ("file", "name", "role"),
-    [("cores.yaml", "pod-0@pod-0.sluice-cores", "core"), ("replicants.yaml", "pod-0@127.0.0.7", "replicant")],
+    [("cores.yaml", "pod-0@pod-0.sluice-cores", "core"), ("replicants.yaml", "pod-0@pod-0.sluice-replicants", "replicant")],
 )
 def test_a_pods_variables_complete_its_configuration(file, name, role):
     workload = next(yaml.safe_load_all((KUBERNETES / file).read_text()))
-    supplied = {"CLUSTER_COOKIE": COOKIE, "POD": "pod-0", "POD_IP": "127.0.0.7"}
+    supplied = {"CLUSTER_COOKIE": COOKIE, "POD": "pod-0"}
     variables = {}
     for item in workload["spec"]["template"]["spec"]["containers"][0]["env"]:
         value = item["value"] if "value" in item else supplied[item["name"]]
@@ -93,6 +95,8 @@ def test_a_pods_variables_complete_its_configuration(file, name, role):
     shown = run_sluice("config", "show", "--json", "--config", config, env=clean_environment(**variables))
     node = json.loads(shown.stdout)["node"]
     assert (node["name"], node["role"]) == (name, role)
+    services = {item["metadata"]["name"]: item["spec"] for item in yaml.safe_load_all((KUBERNETES / "services.yaml").read_text())}
+    assert name.endswith("." + workload["spec"]["serviceName"]) and services[workload["spec"]["serviceName"]]["clusterIP"] == "None"
 
 
 @pytest.mark.soak
@@ -103,7 +107,7 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
     folder = processes.folder
     for name in ["compose.yaml", "sluice.yaml", "nginx.conf", "rules/demo.yaml"]:
         (folder / name).parent.mkdir(exist_ok=True)
-        (folder / name).write_text((COMPOSE / name).read_text().replace("172.28.83.", network))
+        (folder / name).write_text((COMPOSE / name).read_text().replace("172.28.83.", network).replace(" /tmp/", f" {folder}/"))
     services = yaml.safe_load((folder / "compose.yaml").read_text())["services"]
     address = {name: service["networks"]["default"]["ipv4_address"] for name, service in services.items()}
     local = {"CLUSTER_COOKIE": COOKIE, "SLUICE_CONFIG": str(folder / "sluice.yaml")}
@@ -116,10 +120,13 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
         status = run_sluice("ctl", "cluster", "status", "--json", env=cores[core], check=False)
         return status.returncode == 0 and len(json.loads(status.stdout)["running_nodes"]) == 3
 
-    def publish(temperature):
+    def send(topic, payload):
         with socket.create_connection((address["nginx"], 1883)) as connection:
-            with Client(0, "oven", username="oven", password="s3cret", sock=connection) as client:
-                client.publish("demo/oven/temperature", json.dumps({"temp": temperature}).encode(), qos=1)
+            with Client(0, "oven", version=5, username="oven", password="s3cret", sock=connection) as client:
+                return client.publish(topic, payload, qos=1)
+
+    def publish(temperature):
+        assert send("demo/oven/temperature", json.dumps({"temp": temperature})) < 0x80
         wait_for(lambda: f'"temp":{temperature}' in processes.log("receiver").read_text(), what=processes.logs)
 
     flask = [sys.executable, "-B", "-m", "flask", "--app", "receiver", "run", "--host", address["receiver"]]
@@ -134,12 +141,23 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
     processes.start("nginx", [PROGRAM, "-e", "stderr", "-c", folder / "nginx.conf", "-g", settings])
     wait_for(lambda: listens((address["nginx"], 18083)), what=processes.logs)
 
+    [rule] = re.findall(r"docker compose exec n1 sluice (ctl acl .*)", (ROOT / "docs/guide/containers.md").read_text())
+    run_sluice(*shlex.split(rule), env=cores["n1"])
     run_sluice("ctl", "users", "add", "oven", "s3cret", env=cores["n1"])
     for name, environment in cores.items():
         wait_for(lambda env=environment: "oven" in run_sluice("ctl", "users", "list", env=env).stdout, what=name)
     publish(41.5)
+    assert send("demo/fridge/temperature", "{}") == 0x87
     query = ["archive", "query", "--since", "1h", "--json"]
     wait_for(lambda: "41.5" in run_sluice(*query, env=cores["n2"]).stdout, what="the archived message")
+
+    run_sluice("ctl", "admins", "add", "admin", "correct horse", env=cores["n1"])
+    browser = network + "99"
+    with contextlib.closing(http.client.HTTPConnection(address["nginx"], 18083, HANG_TIMEOUT, (browser, 0))) as connection:
+        login = json.dumps({"username": "admin", "password": "correct horse"})
+        connection.request("POST", "/api/v5/login", login, {"Content-Type": "application/json"})
+        assert connection.getresponse().status == 200
+    wait_for(lambda: browser in (folder / "n1/audit.jsonl").read_text(), what="the browser's address in the audit log")
 
     processes.running["n1"].kill()
     processes.running["n1"].wait()

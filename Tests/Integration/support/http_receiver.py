@@ -160,7 +160,9 @@ class FaultyReceiver:
     each connection agreed on.
     """
 
-    def __init__(self, fault=None, port: int | None = None, tls: ssl.SSLContext | None = None, http2: HTTP2Behaviour | None = None):
+    def __init__(self, fault=None, port: int | None = None, tls: ssl.SSLContext | None = None, http2: HTTP2Behaviour | None = None,
+                 host: str = "127.0.0.1"):
+        self.host = host
         self.port = port or free_port()
         self.tls = tls
         self.http2 = http2 or HTTP2Behaviour()
@@ -207,7 +209,7 @@ class FaultyReceiver:
                     raise error
                 receiver.failed_handshakes.append(str(error))
 
-        self._server = Server(("127.0.0.1", self.port), Handler)
+        self._server = Server((self.host, self.port), Handler)
         threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
         return self
 
@@ -262,4 +264,4 @@ class FaultyReceiver:
 
     @property
     def url(self) -> str:
-        return f"{'https' if self.tls else 'http'}://127.0.0.1:{self.port}"
+        return f"{'https' if self.tls else 'http'}://{self.host}:{self.port}"
