@@ -15,7 +15,7 @@ from support.broker import CRASH, ROOT, binary
 from support.http_receiver import FaultyReceiver, Request
 from support.init import DeviceClient
 from support.mqtt import Closed
-from support.systemd import Network, Server, host
+from support.systemd import USER, Network, Server, host
 from support.waiting import HANG_TIMEOUT, wait_for
 
 pytestmark = pytest.mark.soak
@@ -36,7 +36,7 @@ rules:
 """
 FIRST_TOKEN, NEXT_TOKEN, LITERAL_TOKEN = "first-7d1c09e2", "next-41b8aa35", "literal-c60f5e17"
 # For a step that takes seconds, but involves all servers.
-DEADLINE = 180
+DEADLINE = 120
 
 
 @pytest.fixture(scope="module")
@@ -58,30 +58,25 @@ def network(request):
                 assert not CRASH.search(output), output
 
 
-def new_server(network: Network, address: str, program: Path) -> Server:
-    server = network.boot(address)
-    server.upload(program, "/opt/sluice")
-    server.run("sudo ln -s /opt/sluice/bin/sluice /usr/bin/sluice")
-    return server
-
-
-def set_up(operator: Server, options: str) -> None:
-    """Runs `sluice init`, and every command that it prints."""
-    for step in json.loads(operator.run(f"sluice init {options} --json"))["steps"]:
+def set_up(operator: Server, program: Path, options: str) -> None:
+    """Runs `sluice init` from a tarball in the home folder, and every command that it prints."""
+    operator.upload(program, f"/home/{USER}/sluice")
+    for step in json.loads(operator.run(f"sluice/bin/sluice init {options} --json"))["steps"]:
         for command in step["commands"]:
             if step["id"] == "check":
-                operator.repeat(command, DEADLINE)
+                # 6 is doctor's warning that the containers share a host.
+                operator.repeat(f"{command} || [ $? = 6 ]", DEADLINE)
             else:
                 operator.run(command)
 
 
-def replacement_commands(lost: str, survivor: str) -> list[str]:
-    """The manual's example replaces n2 with the help of n1."""
+def replacement_commands(lost: str) -> list[str]:
+    """The manual's example replaces n2."""
     page = (ROOT / "docs/guide/production.md").read_text()
     [section] = re.findall(r"^##+ Replace a server\n(.*?)(?=^##|\Z)", page, re.DOTALL | re.MULTILINE)
     script = "".join(re.findall(r"^ *```sh\n(.*?)^ *```", section, re.DOTALL | re.MULTILINE)).replace("\\\n", "")
-    words = {"n2": lost, CORES["n2"]: CORES[lost], "n1": survivor, CORES["n1"]: CORES[survivor]}
-    script = re.sub(r"\b(n[12]|10\.0\.0\.[12])\b", lambda match: words[match[0]], script)
+    words = {"n2": lost, CORES["n2"]: CORES[lost]}
+    script = re.sub(r"\b(n2|10\.0\.0\.2)\b", lambda match: words[match[0]], script)
     assert CORES[lost] in script, section
     return script.strip().splitlines()
 
@@ -92,8 +87,20 @@ def ctl(server: Server, arguments: str):
     return json.loads(done.stdout) if done.stdout else None
 
 
-def doctor(server: Server) -> dict:
-    return json.loads(server.attempt("sudo sluice doctor --json").stdout)
+def findings(server: Server) -> list[dict]:
+    report = json.loads(server.attempt("sudo sluice doctor --json").stdout)
+    return [finding for finding in report["findings"] if finding["code"] != "shared_host"]
+
+
+def wait_for_doctor(server: Server, ignored_check: str | None = None) -> None:
+    def faults() -> list[dict]:
+        return [finding for finding in findings(server) if finding["check"] != ignored_check]
+
+    wait_for(lambda: not faults(), DEADLINE, faults)
+
+
+def wait_for_finding(server: Server, text: str) -> None:
+    wait_for(lambda: text in json.dumps(findings(server)), DEADLINE, lambda: f"{text} in {findings(server)}")
 
 
 class Installation:
@@ -101,10 +108,10 @@ class Installation:
 
     def __init__(self, network: Network, program: Path):
         self.network, self.program = network, program
-        self.operator = new_server(network, NGINX, program)
+        self.operator = network.boot(NGINX)
         for address in CORES.values():
-            new_server(network, address, program)
-        set_up(self.operator, f"--name {NAME} --nginx {NGINX} " + " ".join(f"--core {address}" for address in CORES.values()))
+            network.boot(address)
+        set_up(self.operator, program, f"--name {NAME} --nginx {NGINX} " + " ".join(f"--core {address}" for address in CORES.values()))
         self.trust = ssl.create_default_context(cadata=self.operator.run("cat sluice-setup/ca.pem"))
         self.passwords = {user: self.operator.run(f"cat sluice-setup/private/{user}.password").strip() for user in ("admin", "app", "device-1")}
         self.acknowledged: set[int] = set()
@@ -166,16 +173,17 @@ class Installation:
             wait_for(lambda node=node: RULES <= {rule["id"] for rule in ctl(node, "rules list")}, DEADLINE, f"all rules on {name}")
             assert "CRM_TOKEN" in node.run("sudo sluice ctl secrets list")
 
-    def replace(self, lost: str, survivor: str) -> None:
+    def replace(self, lost: str) -> None:
         self.node(lost).destroy()
         self.publish()
-        new_server(self.network, CORES[lost], self.program)
-        for command in replacement_commands(lost, survivor):
-            if "doctor" in command:
-                # It rightly reports the receiver.
-                print(self.operator.attempt(command).stdout)
-            else:
-                self.operator.run(command)
+        server = self.network.boot(CORES[lost])
+        server.upload(self.program, "/opt/sluice")
+        server.run("sudo ln -s /opt/sluice/bin/sluice /usr/bin/sluice")
+        for command in replacement_commands(lost):
+            self.operator.run(command)
+        # It rightly reports that the receiver is down.
+        wait_for_doctor(server, ignored_check="actions")
+        assert all(f"from-{name}" in server.run(f"sudo cat /etc/sluice/rules/{name}.yaml") for name in CORES)
 
 
 def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, program):
@@ -194,9 +202,9 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
             application.subscribe(TOPIC, qos=1)
 
         # The backlogs of the webhooks and the offline application wait until none of the first servers is left.
-        for lost, survivor in [("n1", "n2"), ("n2", "n3"), ("n3", "n1")]:
+        for name in CORES:
             site.publish()
-            site.replace(lost, survivor)
+            site.replace(name)
             site.wait_until_whole()
         for name in CORES:
             site.node(name).reboot()
@@ -219,22 +227,20 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
         wait_for(lambda: not site.missing_rows(), DEADLINE, lambda: f"the rows {site.missing_rows()}")
 
         for name in CORES:
-            node = site.node(name)
-            wait_for(lambda node=node: doctor(node)["status"] == "healthy", DEADLINE, lambda node=node: doctor(node)["findings"])
-            assert not re.search(f"{FIRST_TOKEN}|{NEXT_TOKEN}|{LITERAL_TOKEN}", node.journal())
+            wait_for_doctor(site.node(name))
+            assert not re.search(f"{FIRST_TOKEN}|{NEXT_TOKEN}|{LITERAL_TOKEN}", site.node(name).journal())
 
 
 def test_a_lone_node_under_its_unit(network, program):
-    server = new_server(network, "10.0.0.7", program)
-    set_up(server, "--name 10.0.0.7 --data-dir /data/sluice")
+    server = network.boot("10.0.0.7")
+    set_up(server, program, "--name 10.0.0.7 --data-dir /data/sluice")
     publish = f"XDG_CONFIG_HOME=sluice-setup/private mosquitto_pub -h 10.0.0.7 -p 8883 --cafile sluice-setup/ca.pem -u device-1 -q 1 -t {TOPIC}"
 
     def write_rule(name: str, path: str) -> None:
         server.write(f"/etc/sluice/rules/{name}.yaml", RULE_FILE.format(id=name, action=json.dumps({"file": {"path": path}})))
 
     def expect_row(number: int) -> None:
-        server.repeat("sudo sluice ctl status --ready", DEADLINE)
-        server.run(f"""{publish} -m '{{"n": {number}}}'""")
+        server.repeat(f"""{publish} -m '{{"n": {number}}}'""", DEADLINE)
         server.repeat(f"sudo grep -w {number} /data/sluice/files/from-env.jsonl")
 
     # The data directory and the environment file.
@@ -242,18 +248,17 @@ def test_a_lone_node_under_its_unit(network, program):
     write_rule("log", "/data/sluice/files/${env:OUTPUT}.jsonl")
     server.run("sudo systemctl restart sluice")
     expect_row(1)
-    server.run("sudo test ! -e /var/lib/sluice/store")
+    server.run("sudo test -d /data/sluice/store -a ! -e /var/lib/sluice/store")
+    wait_for_doctor(server)
 
     # The unit's /tmp is private, and a restart deletes it.
     write_rule("lost", "/tmp/out.jsonl")
-    wait_for(lambda: "/tmp" in json.dumps(doctor(server)["findings"]), DEADLINE, lambda: doctor(server))
+    wait_for_finding(server, "PrivateTmp")
     server.run("sudo rm /etc/sluice/rules/lost.yaml")
-    server.repeat("sudo sluice doctor", DEADLINE)
+    wait_for_doctor(server)
 
     # A typing error, and then a reboot.
     server.run("sudo sed -i s/SELECT/SELCT/ /etc/sluice/rules/log.yaml")
     server.reboot()
-    server.repeat("sudo sluice ctl rules list | grep -w log", DEADLINE)
-    server.repeat(f"""{publish} -m '{{"n": 2}}'""")
-    server.repeat("sudo grep -w 2 /data/sluice/files/from-env.jsonl")
-    assert "log.yaml" in json.dumps(doctor(server)["findings"])
+    expect_row(2)
+    wait_for_finding(server, "log.yaml")
