@@ -82,7 +82,10 @@ def test_the_files_conform_to_the_schemas_of_compose_and_kubernetes():
 
 @pytest.mark.parametrize(
     ("file", "name", "role"),
-    [("cores.yaml", "pod-0@pod-0.sluice-cores", "core"), ("replicants.yaml", "pod-0@pod-0.sluice-replicants", "replicant")],
+    [
+        ("cores.yaml", "pod-0@pod-0.sluice-cores", "core"),
+        ("replicants.yaml", "pod-0@pod-0.sluice-replicants", "replicant"),
+    ],
 )
 def test_a_pods_variables_complete_its_configuration(file, name, role):
     workload = next(yaml.safe_load_all((KUBERNETES / file).read_text()))
@@ -95,8 +98,14 @@ def test_a_pods_variables_complete_its_configuration(file, name, role):
     shown = run_sluice("config", "show", "--json", "--config", config, env=clean_environment(**variables))
     node = json.loads(shown.stdout)["node"]
     assert (node["name"], node["role"]) == (name, role)
-    services = {item["metadata"]["name"]: item["spec"] for item in yaml.safe_load_all((KUBERNETES / "services.yaml").read_text())}
-    assert name.endswith("." + workload["spec"]["serviceName"]) and services[workload["spec"]["serviceName"]]["clusterIP"] == "None"
+    services = {
+        item["metadata"]["name"]: item["spec"]
+        for item in yaml.safe_load_all((KUBERNETES / "services.yaml").read_text())
+    }
+    assert (
+        name.endswith("." + workload["spec"]["serviceName"])
+        and services[workload["spec"]["serviceName"]]["clusterIP"] == "None"
+    )
 
 
 @pytest.mark.soak
@@ -107,7 +116,9 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
     folder = processes.folder
     for name in ["compose.yaml", "sluice.yaml", "nginx.conf", "rules/demo.yaml"]:
         (folder / name).parent.mkdir(exist_ok=True)
-        (folder / name).write_text((COMPOSE / name).read_text().replace("172.28.83.", network).replace(" /tmp/", f" {folder}/"))
+        (folder / name).write_text(
+            (COMPOSE / name).read_text().replace("172.28.83.", network).replace(" /tmp/", f" {folder}/")
+        )
     services = yaml.safe_load((folder / "compose.yaml").read_text())["services"]
     address = {name: service["networks"]["default"]["ipv4_address"] for name, service in services.items()}
     local = {"CLUSTER_COOKIE": COOKIE, "SLUICE_CONFIG": str(folder / "sluice.yaml")}
@@ -153,7 +164,9 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
 
     run_sluice("ctl", "admins", "add", "admin", "correct horse", env=cores["n1"])
     browser = network + "99"
-    with contextlib.closing(http.client.HTTPConnection(address["nginx"], 18083, HANG_TIMEOUT, (browser, 0))) as connection:
+    with contextlib.closing(
+        http.client.HTTPConnection(address["nginx"], 18083, HANG_TIMEOUT, (browser, 0))
+    ) as connection:
         login = json.dumps({"username": "admin", "password": "correct horse"})
         connection.request("POST", "/api/v5/login", login, {"Content-Type": "application/json"})
         assert connection.getresponse().status == 200

@@ -1,4 +1,4 @@
-"""What `sluice init` prints and docs/guide/production.md says, on servers with real systemd. `make soak-systemd` runs it."""
+"""The steps of `sluice init` and docs/guide/production.md under real systemd. `make soak-systemd` runs it."""
 
 import contextlib
 import json
@@ -104,16 +104,23 @@ def wait_for_finding(server: Server, text: str) -> None:
 
 
 class Installation:
-    """Three core nodes behind nginx, whose machine is also the operator's, and a receiver that is down until it gets a token."""
+    """Three core nodes behind nginx on the operator's machine, and a receiver that is down until it has a token."""
 
     def __init__(self, network: Network, program: Path):
         self.network, self.program = network, program
         self.operator = network.boot(NGINX)
         for address in CORES.values():
             network.boot(address)
-        set_up(self.operator, program, f"--name {NAME} --nginx {NGINX} " + " ".join(f"--core {address}" for address in CORES.values()))
+        set_up(
+            self.operator,
+            program,
+            f"--name {NAME} --nginx {NGINX} " + " ".join(f"--core {address}" for address in CORES.values()),
+        )
         self.trust = ssl.create_default_context(cadata=self.operator.run("cat sluice-setup/ca.pem"))
-        self.passwords = {user: self.operator.run(f"cat sluice-setup/private/{user}.password").strip() for user in ("admin", "app", "device-1")}
+        self.passwords = {
+            user: self.operator.run(f"cat sluice-setup/private/{user}.password").strip()
+            for user in ("admin", "app", "device-1")
+        }
         self.acknowledged: set[int] = set()
         self.token: str | None = None
         with network.entered():
@@ -152,7 +159,9 @@ class Installation:
 
         def attempt() -> bool:
             with contextlib.suppress(OSError, Closed, AssertionError), self.connect("device-1") as device:
-                while (number := len(self.acknowledged)) < goal and device.publish(TOPIC, json.dumps({"n": number}), qos=1) < 0x80:
+                while (number := len(self.acknowledged)) < goal and device.publish(
+                    TOPIC, json.dumps({"n": number}), qos=1
+                ) < 0x80:
                     self.acknowledged.add(number)
             return len(self.acknowledged) == goal
 
@@ -169,8 +178,16 @@ class Installation:
         for name in CORES:
             node = self.node(name)
             node.repeat("sudo sluice ctl status --ready", DEADLINE)
-            wait_for(lambda node=node: len(ctl(node, "cluster status")["running_nodes"]) == len(CORES), DEADLINE, f"{name} to see all nodes")
-            wait_for(lambda node=node: RULES <= {rule["id"] for rule in ctl(node, "rules list")}, DEADLINE, f"all rules on {name}")
+            wait_for(
+                lambda node=node: len(ctl(node, "cluster status")["running_nodes"]) == len(CORES),
+                DEADLINE,
+                f"{name} to see all nodes",
+            )
+            wait_for(
+                lambda node=node: RULES <= {rule["id"] for rule in ctl(node, "rules list")},
+                DEADLINE,
+                f"all rules on {name}",
+            )
             assert "CRM_TOKEN" in node.run("sudo sluice ctl secrets list")
 
     def replace(self, lost: str) -> None:
@@ -196,7 +213,9 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
         login = site.api("login", {"username": "admin", "password": site.passwords["admin"]})["token"]
         for rule, headers in {"api-named": named, "api-literal": {"authorization": f"Bearer {LITERAL_TOKEN}"}}.items():
             actions = [{"webhook": {"url": f"{RECEIVER}/{rule}", "headers": headers}}]
-            site.api("rules", {"id": rule, "sql": 'SELECT payload.n AS n FROM "devices/+/data"', "actions": actions}, login)
+            site.api(
+                "rules", {"id": rule, "sql": 'SELECT payload.n AS n FROM "devices/+/data"', "actions": actions}, login
+            )
         site.wait_until_whole()
         with site.application() as application:
             application.subscribe(TOPIC, qos=1)
@@ -222,7 +241,9 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
         site.token = None
         site.publish()
         site.node("n3").run("sudo sluice ctl secrets set CRM_TOKEN", stdin=NEXT_TOKEN)
-        wait_for(lambda: any(NEXT_TOKEN in request.headers["Authorization"] for request in site.receiver.seen), DEADLINE)
+        wait_for(
+            lambda: any(NEXT_TOKEN in request.headers["Authorization"] for request in site.receiver.seen), DEADLINE
+        )
         site.token = NEXT_TOKEN
         wait_for(lambda: not site.missing_rows(), DEADLINE, lambda: f"the rows {site.missing_rows()}")
 
@@ -234,10 +255,13 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
 def test_a_lone_node_under_its_unit(network, program):
     server = network.boot("10.0.0.7")
     set_up(server, program, "--name 10.0.0.7 --data-dir /data/sluice")
-    publish = f"XDG_CONFIG_HOME=sluice-setup/private mosquitto_pub -h 10.0.0.7 -p 8883 --cafile sluice-setup/ca.pem -u device-1 -q 1 -t {TOPIC}"
+    publish = "XDG_CONFIG_HOME=sluice-setup/private mosquitto_pub -h 10.0.0.7 -p 8883 --cafile sluice-setup/ca.pem"
+    publish += f" -u device-1 -q 1 -t {TOPIC}"
 
     def write_rule(name: str, path: str) -> None:
-        server.write(f"/etc/sluice/rules/{name}.yaml", RULE_FILE.format(id=name, action=json.dumps({"file": {"path": path}})))
+        server.write(
+            f"/etc/sluice/rules/{name}.yaml", RULE_FILE.format(id=name, action=json.dumps({"file": {"path": path}}))
+        )
 
     def expect_row(number: int) -> None:
         server.repeat(f"""{publish} -m '{{"n": {number}}}'""", DEADLINE)

@@ -45,16 +45,23 @@ class Namespaces:
 
 
 class ControlGroups:
-    """New groups below the test's own, in the hierarchies that systemd uses. Containers in one group would stop each other's services."""
+    """New groups below the test's own. Containers in one group would stop each other's services."""
 
     def __init__(self, name: str):
         own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
         top = Path("/sys/fs/cgroup")
-        mounts = {"": top} if (top / "cgroup.procs").exists() else {"": top / "unified", "name=systemd": top / "systemd"}
+        mounts = (
+            {"": top} if (top / "cgroup.procs").exists() else {"": top / "unified", "name=systemd": top / "systemd"}
+        )
         self.folders = [mount / own[kind].lstrip("/") / name for kind, mount in mounts.items() if mount.exists()]
         for folder in self.folders:
             folder.mkdir()
-        self.enter = ["sh", "-ec", "".join(f"echo $$ >'{folder}/cgroup.procs'; " for folder in self.folders) + 'exec "$@"', "sh"]
+        self.enter = [
+            "sh",
+            "-ec",
+            "".join(f"echo $$ >'{folder}/cgroup.procs'; " for folder in self.folders) + 'exec "$@"',
+            "sh",
+        ]
 
     def close(self) -> None:
         def remove() -> bool:
@@ -84,8 +91,14 @@ class Server:
         layers = f"lowerdir={self.network.root},upperdir={self.folder}/upper,workdir={self.folder}/work"
         self.namespaces.run("mount", "-t", "overlay", "-o", layers, "overlay", self.folder / "root")
         hosts = "\n".join(f"{address} {name}" for name, address in self.network.names.items())
-        self.namespaces.run("chroot", self.folder / "root", "sh", "-ec", f"""
-            rm -f /etc/ssh/ssh_host_* /etc/resolv.conf /etc/machine-id /var/lib/dbus/machine-id /etc/systemd/system/timers.target.wants/*
+        self.namespaces.run(
+            "chroot",
+            self.folder / "root",
+            "sh",
+            "-ec",
+            f"""
+            rm -f /etc/ssh/ssh_host_* /etc/resolv.conf /etc/machine-id /var/lib/dbus/machine-id
+            rm -f /etc/systemd/system/timers.target.wants/*
             systemd-machine-id-setup
             ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
             echo {self.name} >/etc/hostname
@@ -98,7 +111,8 @@ class Server:
             echo '{(self.network.folder / "key").read_text()}' >.ssh/id_ed25519
             echo '{(self.network.folder / "key.pub").read_text()}' >.ssh/authorized_keys
             printf 'StrictHostKeyChecking accept-new\\nBatchMode yes\\nLogLevel error\\n' >.ssh/config
-            chown -R {USER}: .ssh""")
+            chown -R {USER}: .ssh""",
+        )
         link = f"to{self.namespaces.holder.pid}"
         # With the hardware address of its predecessor, so that no neighbour's cache is stale.
         hardware = "02:00:" + ":".join(f"{int(byte):02x}" for byte in self.address.split("."))
@@ -108,8 +122,18 @@ class Server:
 
     def boot(self) -> None:
         self.groups = ControlGroups(self.name)
-        nspawn = ["systemd-nspawn", "--boot", "--register=no", "--keep-unit", f"--directory={self.folder}/root", f"--machine={self.name}",
-                  f"--network-namespace-path={self.namespaces.network}", "--resolv-conf=off", "--link-journal=no", "--console=read-only"]
+        nspawn = [
+            "systemd-nspawn",
+            "--boot",
+            "--register=no",
+            "--keep-unit",
+            f"--directory={self.folder}/root",
+            f"--machine={self.name}",
+            f"--network-namespace-path={self.namespaces.network}",
+            "--resolv-conf=off",
+            "--link-journal=no",
+            "--console=read-only",
+        ]
         console = self.folder / "console.log"
         with console.open("w") as log:
             command = [*self.groups.enter, *self.namespaces.enter, "setpriv", "--pdeathsig", "TERM", *nspawn]
@@ -137,7 +161,9 @@ class Server:
 
     def run(self, script: str, **options) -> str:
         done = self.attempt(script, **options)
-        assert done.returncode == 0, f"on {self.address}: {script}\nexited with {done.returncode}\n{done.stdout}{done.stderr}"
+        assert done.returncode == 0, (
+            f"on {self.address}: {script}\nexited with {done.returncode}\n{done.stdout}{done.stderr}"
+        )
         return done.stdout
 
     def repeat(self, script: str, deadline=HANG_TIMEOUT) -> None:
@@ -186,7 +212,8 @@ class Network:
         self.names, self.servers = names or {}, {}
         self.folder = Path(tempfile.mkdtemp(prefix="sl-", suffix="x", dir=Path(self.root).parent))
         self.namespaces = Namespaces()
-        self.namespaces.run("sh", "-c", f"ip link add bridge0 up address 02:00:0a:00:00:fe type bridge && ip address add {self.ADDRESS}/24 dev bridge0")
+        self.namespaces.run("ip", "link", "add", "bridge0", "up", "address", "02:00:0a:00:00:fe", "type", "bridge")
+        self.namespaces.run("ip", "address", "add", f"{self.ADDRESS}/24", "dev", "bridge0")
         host("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.folder / "key")
 
     def boot(self, address: str) -> Server:
