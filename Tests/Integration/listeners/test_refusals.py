@@ -93,7 +93,8 @@ def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, cli
     stray = device("stray", will=Will("no/will", b""))
     for topic in ("ok/1", "ok/1", "ok/1", *["no/1", "ok/1"] * 12, "no/1"):
         stray.publish(topic, qos=1)
-    assert stray.subscribe("#") == [0x80]
+    with pytest.raises(AssertionError, match=r"SUBACK \[128\]"):
+        stray.subscribe("#")
     stray.close()
     once = device("once", version=5)
     assert once.publish("once/1", qos=2) == 0x87
@@ -108,7 +109,7 @@ def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, cli
     assert counts(node, "tcp:default") == {"publish_denied": 34, "subscription_denied": 1, "will_denied": 1}
     assert node.api.get("authorization/sources/file/status")["metrics"]["deny"] == 15
     assert node.ask("broker metrics")["authorization.nomatch_deny"] == 21
-    assert "client.username=meter" in node.wait_for_output("denied a message.*").group()
+    assert "client.username=meter" in node.wait_for_output(".*denied a message").group()
 
     pump.publish("ok/1")
     wait_for(lambda: set(alarms(node)) == {"publisher_denied/once"})
