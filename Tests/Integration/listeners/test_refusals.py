@@ -6,6 +6,7 @@ import ssl
 
 import pytest
 
+from support import doctor
 from support.access import BUILT_IN
 from support.api import serve
 from support.broker import free_port
@@ -103,6 +104,7 @@ def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, cli
     pump.publish_all("pump/1", [b""] * 20)
     wait_for(lambda: set(alarms(node)) == {"publisher_denied/once", "publisher_denied/pump"})
 
+    assert "publisher_denied" in doctor.codes(doctor.examine(node))
     shown = node.api.get("clients/pump")
     assert (shown["recv_msg.denied"], shown["health"]["reason"]) == (20, "publishes_denied")
     assert "user meter, topic pump/1: no access rule allows it" in node.ctl("clients", "show", "pump").stdout
@@ -114,5 +116,5 @@ def test_only_a_client_whose_every_message_is_denied_raises_an_alarm(sluice, cli
     pump.publish("ok/1")
     wait_for(lambda: set(alarms(node)) == {"publisher_denied/once"})
     allowed = [{"permission": "allow", "action": "publish", "topic": "once/#"}]
-    node.api.post("authorization/sources/built_in_database/rules/all", {"rules": allowed})
+    node.api.post("authorization/sources/built_in_database/rules/all", {"rules": allowed}, 204)
     wait_for(lambda: not alarms(node))

@@ -7,6 +7,7 @@ import RuleFiles
 struct SecretSurvey {
     private static let inDataDirectory = [
         "cookie", "mesh.pem", "users.json", "accounts.json", "chains.json", "secrets.json", "applied-rules",
+        "last-rules",
     ]
 
     var paths: [String]
