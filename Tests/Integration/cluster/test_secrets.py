@@ -41,7 +41,7 @@ def delivered(receiver):
 def everything_shown(node):
     """All that an administrator can read of the rules, their actions and their failures."""
     commands = ["secrets list", "rules list", "rules show crm", "rules history", "actions list", "actions show crm",
-                "actions requests crm", "actions test crm", "dead-letters list", "alarms list", "audit", "status"]
+                "actions deliveries crm", "actions test crm", "dlq list", "dlq show", "alarms list", "audit", "status"]
     results = [node.ctl(*command.split(), "--json", check=False) for command in commands]
     assert [result.args for result in results if result.returncode == 2] == []
     texts = [result.stdout + result.stderr for result in results]
@@ -65,6 +65,7 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     assert "1 rule" in run_sluice("rules", "check", "--strict", str(node.rules_folder)).stdout
     run_sluice("rules", "test", str(node.rules_folder))
     assert "sluice ctl secrets set URL" in node.output and "rules_not_loaded" in alarms(node)
+    assert 'auth: {bearer: "${secret:TOKEN}"}' in node.output
 
     misplaced = set_secret(node, "TOKEN", "", OLD, code=2)
     assert "standard input" in misplaced and OLD not in misplaced
@@ -77,7 +78,7 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     assert "nothing was changed" in set_secret(node, "URL", f"no URL {OLD}", code=1)
 
     node.api.publish("t", "bad", qos=1)
-    wait_for(lambda: node.ctl_json("dead-letters", "list"))
+    wait_for(lambda: node.ctl_json("dlq", "list"))
     for payload in "123":
         node.api.publish("t", payload, qos=1)
     wait_for(lambda: len(receiver.seen) > 1)
@@ -138,7 +139,7 @@ rules:
     set_secret(node, "PASSWORD", PASSWORD)
     set_secret(node, "TOKEN", OLD)
     node.api.publish("t", "x", qos=1)
-    wait_for(lambda: "ERR no" in node.ctl("actions", "requests", "crm", "--json").stdout)
+    wait_for(lambda: "ERR no" in node.ctl("actions", "deliveries", "crm", "--json").stdout)
     assert [text for text in everything_shown(node) if "MARKER" in text] == []
 
 

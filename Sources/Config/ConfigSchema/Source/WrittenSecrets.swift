@@ -56,6 +56,8 @@ struct WrittenSecrets {
         let end = word.upperBound
         if line[end...].starts(with: "://".utf8) { return password(from: end + 3) }
         let name = String(decoding: line[word], as: UTF8.self)
+        // In `${secret:NAME}` the word is not a key, and only a default is a secret.
+        if name == "secret", let close = placeholderEnd(at: word.lowerBound - 2) { return word.lowerBound - 2..<close }
         if has("?&", at: word.lowerBound - 1), has("=", at: end), CredentialName.isOne(name) {
             return (end + 1)..<first(from: end + 1) { "&\"' ".utf8.contains($0) }
         }
