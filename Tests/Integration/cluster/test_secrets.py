@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import tarfile
 
 from support.api import serve
 from support.broker import run_sluice
@@ -46,11 +45,10 @@ def everything_shown(node):
     assert [result.args for result in results if result.returncode == 2] == []
     texts = [result.stdout + result.stderr for result in results]
     texts += [json.dumps(node.api.get(path)) for path in ("secrets", "rules", "actions", "webhooks", "overview")]
-    bundle = node.folder / "bundle.tar.gz"
+    bundle = node.folder / "bundle.json"
+    bundle.unlink(missing_ok=True)
     run_sluice("doctor", "--config", str(node.config), "--bundle", str(bundle), check=False, env=node.environment)
-    with tarfile.open(bundle) as archive:
-        texts += [archive.extractfile(file).read().decode() for file in archive if file.isfile()]
-    return [*texts, node.output]
+    return [*texts, bundle.read_text(), node.output]
 
 
 def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_receiver):
