@@ -28,7 +28,9 @@ def test_each_listener_accepts_the_command_that_is_shown(open_tab, tmp_path):
     tls = {key: str(tmp_path / file) for key, file in files.items()}
     tls |= {"verify": "verify_peer", "fail_if_no_peer_cert": True}
     proxied = f"127.0.0.1:{free_port()}"
+    public = {"public_urls": ["wss://mqtt.example.com:443/mqtt"], "public_certfile": tls["certfile"]}
     listeners = {
+        "ws": {"public": {"bind": f"127.0.0.1:{free_port()}", "proxy_protocol": "on", **public}},
         "tcp": {"proxied": {"bind": proxied, "proxy_protocol": "on"}},
         "ssl": {"default": {"bind": f"127.0.0.1:{free_port()}", "ssl_options": tls}},
     }
@@ -39,11 +41,13 @@ def test_each_listener_accepts_the_command_that_is_shown(open_tab, tmp_path):
         tab.go("access")
         card = tab.card("Connect a device")
         expect(card).to_contain_text(f"mqtt://{proxied}It accepts only connections from a proxy.")
+        expect(card).to_contain_text("wss://mqtt.example.com:443/mqttConnect with an MQTT client")
         expect(card.locator("pre")).to_have_count(2)
         for command in card.locator("pre").all_inner_texts():
             subprocess.run([*shlex.split(command), "-q", "1"], cwd=tmp_path, check=True, timeout=HANG_TIMEOUT)
         tab.go("system")
         expect(tab.row("ssl:default")).to_contain_text(f"Its certificate is valid until {end.astimezone():%Y-%m-%d}.")
+        expect(tab.row("ws:public")).to_contain_text(f"clients see is valid until {end.astimezone():%Y-%m-%d}.")
 
 
 def test_every_node_is_covered_and_one_that_does_not_answer_is_named(own_nodes, open_tab):

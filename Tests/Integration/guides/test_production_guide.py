@@ -46,7 +46,12 @@ def test_one_node(tmp_path, closing):
     machines.run("mkdir /etc/sluice && echo '# mine' >/etc/sluice/sluice.yaml", server)
     assert "move it away first" in machines.run(install, server, code=1)
     assert machines.run("cat /etc/sluice/* && rm /etc/sluice/sluice.yaml", server) == "# mine\n"
-    assert "sluice is running" in machines.run(install, server)
+    # What a trial of the package leaves.
+    machines.run("mkdir /etc/sluice/rules && echo 'rules: {}' >/etc/sluice/rules/demo.yaml", server)
+    machines.run("echo MINE=1 >/etc/sluice/sluice.env", server)
+    printed = machines.run(install, server)
+    assert "sluice is running" in printed and "/etc/sluice/rules/demo.yaml remains" in printed
+    assert machines.run("cat /etc/sluice/sluice.env", server) == "MINE=1\n"
     check_connection(machines, report, server)
     assert machines.run(f"echo s3cret-7 | {add_user}", server) == "ok\n"
     owners = machines.run("stat -c '%U %a' /etc/sluice/secrets/* /etc/sluice/tls/*.key | sort -u", server)
@@ -95,7 +100,7 @@ def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
     machines.run("sed -i '1i 127.0.1.1 node.example.com' /etc/hosts", server)
     report = create(machines, f"sluice init --name mqtt.example.com --core node.example.com --nginx {server}")
     printed = follow(machines, report, "start")
-    assert "Warning" not in printed and "may allow what they deny" in printed
+    assert "Warning" not in printed and "edits" not in printed
     machines.add_commands(selinuxenabled="true", ufw="echo Status: active")
     printed = follow(machines, report, "nginx")
     ports = [report["urls"][name].split(":")[2].split("/")[0] for name in ("mqtts", "wss", "dashboard")]
@@ -108,7 +113,7 @@ def test_nginx_on_the_machine_of_a_node_that_has_a_name(tmp_path, closing):
     renewed = json.loads(machines.run("sluice init renew --json"))
     assert follow(machines, renewed, "nginx", "reload").count("up to date") == 2
     certificate = machines.run("cat sluice-setup/nginx/tls/server.pem")
-    for installed in ("sluice-nginx/tls/server.pem", "sluice/tls/node-and-nginx.pem"):
+    for installed in ("sluice-nginx/tls/server.pem", "sluice/tls/public.pem"):
         assert machines.run(f"cat /etc/{installed}", server).endswith(certificate)
     check_connection(machines, report)
 

@@ -41,7 +41,7 @@ def settings(unit: str) -> list[str]:
 
 def test_one_node_runs_from_the_printed_commands(closing):
     site = closing(Site())
-    report = site.create("--name", "localhost,::1")
+    report = site.create("--name", "localhost,::1", "--archive", "--data-dir", f"{site.home}/disk/")
     site.start("node", *commands(report, "start"))
     site.wait(lambda: "is running now" in site.log("node"))
     site.wait(lambda: "-t devices/USER/hello" in site.log("node"))
@@ -59,6 +59,11 @@ def test_one_node_runs_from_the_printed_commands(closing):
     with pytest.raises(AssertionError, match="SUBACK"):
         device.subscribe("devices/device-2/#")
 
+    listeners = json.loads(site.request("/api/v5/listeners", Authorization=site.login())[1])
+    [details] = [each["node_status"][0]["details"] for each in listeners if each["id"] == "ssl:default"]
+    hosts = ("127.0.0.1", "localhost", "[::1]")
+    assert details["public_urls"] == [f"mqtts://{host}:{site.ports['mqtts']}" for host in hosts]
+
     ports = ("mqtts", "wss", "dashboard")
     certificate = site.served_certificate("mqtts")
     site.run(*commands(site.init("renew"), "reload"))
@@ -66,12 +71,20 @@ def test_one_node_runs_from_the_printed_commands(closing):
     assert ssl.PEM_cert_to_DER_cert((site.folder / "previous/1/sluice/tls/server.pem").read_text()) == certificate
     device.ping()
 
+    site.wait(lambda: "devices/device-1/hello" in site.sluice("sluice", "archive query --since 1h").stdout)
     shutil.copy(ROOT / "rules/archive.yaml", site.folder / "sluice/rules")
-    site.wait((site.folder / "sluice/data/archive/demo").exists)
+    site.wait((site.home / "disk/archive/demo").exists)
+
+    # A restart does not bring back a deleted access rule.
+    site.sluice("sluice", "ctl acl del all")
+    site.sluice("sluice", "stop")
+    site.start("node", *commands(report, "start"))
+    site.wait(lambda: site.answer("app", site.password("app")) == 0)
+    assert closing(site.connect("device-1")).publish("devices/device-1/reading", "1", qos=1) == 0x87
 
 
 def test_secrets_are_private_and_the_key_of_the_ca_goes_to_no_machine(tmp_path):
-    printed = init(tmp_path, f"{CORES} --replicant 10.0.0.4 --nginx 10.0.0.1").stdout
+    printed = init(tmp_path, f"{CORES} --replicant 10.0.0.4 --nginx 10.0.0.1 --data-dir /data/sluice").stdout
     folder = tmp_path / "sluice-setup"
     files = {path: path.read_text() for path in folder.rglob("*") if path.is_file()}
     secrets = [files[path].strip() for path in (*folder.glob("private/*.password"), folder / "private/cookie")]
@@ -81,6 +94,8 @@ def test_secrets_are_private_and_the_key_of_the_ca_goes_to_no_machine(tmp_path):
             assert stat.S_IMODE(path.stat().st_mode) == 0o600, path
     assert [path.name for path, text in files.items() if text == files[folder / "private/ca.key"]] == ["ca.key"]
     assert stat.S_IMODE(folder.stat().st_mode) == 0o700 and files[folder / "README.txt"] == printed
+    subprocess.run(["git", "init", "-q", tmp_path], check=True, timeout=60)
+    assert subprocess.check_output(["git", "status", "--porcelain"], cwd=tmp_path, timeout=60) == b""
     if shutil.which("shellcheck"):
         subprocess.run(["shellcheck", folder / "n1/install.sh", folder / "nginx/install.sh"], check=True, timeout=60)
 
@@ -98,10 +113,12 @@ def test_the_unit_is_that_of_the_package_with_its_own_program_and_user(tmp_path)
         verified = subprocess.run(["systemd-analyze", "verify", *units], capture_output=True, text=True, timeout=60)
         assert verified.returncode == 0 and "sluice" not in verified.stderr, verified.stderr
 
-    printed = init(tmp_path, "--name a.example --dashboard-port 443 --dir low --program /home/me/sluice").stdout
+    assert (unit.parent / "sluice.env").read_text() == (ROOT / "packaging/sluice.env").read_text()
+
+    printed = init(tmp_path, "--name a.example --data-dir /data/sluice --dir other --program /home/me/sluice").stdout
     assert "The service cannot run /home/me/sluice" in printed and printed.count("/home/me") == 1
     assert "install.sh /opt/sluice/bin/sluice\n" in printed and "/opt/sluice/bin/sluice doctor" in printed
-    assert "AmbientCapabilities=CAP_NET_BIND_SERVICE" in settings((tmp_path / "low/sluice/sluice.service").read_text())
+    assert "ReadWritePaths=/data/sluice" in settings((tmp_path / "other/sluice/sluice.service").read_text())
 
 
 @pytest.mark.skipif(not PROGRAM or not STREAM.exists(), reason="nginx or its stream module is missing")
@@ -158,8 +175,7 @@ def test_nodes_have_no_copy_of_the_public_certificate_of_nginx(company, tmp_path
     for expected in (["nginx", "reload"], ["nginx"]):
         report = json.loads(init(tmp_path, renew, SSL_CERT_FILE=str(company / "ca.pem")).stdout)
         assert [step["id"] for step in report["steps"]] == expected
-        tls = tmp_path / "sluice-setup/n1/tls"
-        assert (tls / "node-and-nginx.pem").read_text() == (tls / "node.pem").read_text()
+        assert (tmp_path / "sluice-setup/n1/tls/public.pem").read_text() == ""
 
 
 @pytest.mark.parametrize(
@@ -198,6 +214,12 @@ def test_a_certificate_that_clients_would_refuse_is_refused(company, arguments, 
         ("--name a.example --program /opt/$x/sluice", "--program"),
         (f"{CORES} --nginx 10.0.0.1 --no-service --dir $x", "a path with $"),
         ("--name a.example --drop-name b.example", "only to sluice init renew"),
+        ("--name a.example --data-dir data", "absolute path"),
+        ("--name a.example --data-dir /data/%h", "absolute path"),
+        ("--name a.example --data-dir /data/../home", "absolute path"),
+        ("--name a.example --data-dir //home/me/data", "sees no home"),
+        (f"--name a.example --data-dir /{'a' * 100}", "at most 88 bytes"),
+        ("remove --archive", "--archive does not apply"),
         ("renew --plain-mqtt", "--plain-mqtt does not apply"),
     ],
 )
@@ -214,17 +236,48 @@ def test_a_renewal_drops_a_name_only_on_request(tmp_path):
     assert "is for 10.0.0.5, until" in printed and "Warning: Clients that connect to a.example" in printed
 
 
-def test_edited_access_rules_are_shown_before_a_new_node_starts(tmp_path):
+def test_edits_are_shown_before_a_new_node_starts(tmp_path):
     init(tmp_path, "--name a.example --core 127.0.0.2 --nginx 127.0.0.1 --no-service")
     file = tmp_path / "sluice-setup/n1/sluice.yaml"
     assert "THIS NODE ONLY" in file.read_text()
-    file.write_text(file.read_text().replace("who: {username: app}", "who: {username: edited}"))
+    file.write_text(file.read_text().replace("no_match: deny", "no_match: edited"))
     report = json.loads(init(tmp_path, "add --replicant 127.0.0.3 --json").stdout)
     assert [step["id"] for step in report["steps"]] == ["firewall", "edits", "start", "check", "nginx"]
     [compare] = commands(report, "edits")
     shown = subprocess.run(compare, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=60)
-    assert "username: edited" in shown.stdout
+    assert "no_match: edited" in shown.stdout
     assert "Adding or moving an nginx" in refusal(tmp_path, "add --nginx 127.0.0.9", 2)
+
+
+def test_a_removed_node_leaves_the_lists_and_its_name_is_not_used_again(tmp_path):
+    init(tmp_path, f"{CORES} --nginx 10.0.0.1")
+    folder = tmp_path / "sluice-setup"
+    config = folder / "n1/sluice.yaml"
+    config.write_text(config.read_text() + "# mine\n")
+    assert "not among this setup's nodes" in refusal(tmp_path, "remove --replicant 10.0.0.3", 2)
+    assert "needs a core node" in refusal(tmp_path, "remove --core 10.0.0.1,10.0.0.2,10.0.0.3", 2)
+    report = json.loads(init(tmp_path, "remove --core 10.0.0.3 --json").stdout)
+    assert "cluster leave --stop" in commands(report, "leave")[0]
+    assert not (folder / "n3").exists() and (folder / "previous/1/n3/sluice.yaml").exists()
+    assert "10.0.0.3" not in (folder / "nginx/mqtt-nodes.conf").read_text() + config.read_text()
+    assert "Added n4@10.0.0.3" in init(tmp_path, "add --core 10.0.0.3").stdout
+    assert "n4@10.0.0.3" in config.read_text() and config.read_text().endswith("# mine\n")
+
+
+def test_a_setup_of_version_0_4_keeps_its_access_rules_and_its_copy_of_the_certificate(tmp_path):
+    init(tmp_path, f"{CORES} --nginx 10.0.0.1")
+    folder = tmp_path / "sluice-setup"
+    plan = json.loads((folder / "setup.json").read_text())
+    del plan["seedsAccessRules"]
+    (folder / "setup.json").write_text(json.dumps(plan))
+    (folder / ".gitignore").unlink()
+    (folder / "n1/tls/public.pem").rename(folder / "n1/tls/node-and-nginx.pem")
+    init(tmp_path, "add --replicant 10.0.0.4")
+    assert "devices/${username}/#" in (folder / "r4/sluice.yaml").read_text() and (folder / ".gitignore").exists()
+    init(tmp_path, "renew")
+    copy = (folder / "r4/tls/public.pem").read_text()
+    assert copy.endswith((folder / "nginx/tls/server.pem").read_text())
+    assert (folder / "n1/tls/node-and-nginx.pem").read_text() == (folder / "n1/tls/node.pem").read_text() + copy
 
 
 def test_an_error_is_json_too(tmp_path):
@@ -316,6 +369,7 @@ def test_a_terminal_is_asked_until_the_answers_fit(tmp_path, company, closing):
         ("is public [none]", ""),
         ("not valid for mqtt.example.com", ""),
         ("exposes passwords? [no]", ""),
+        ("lost ones? [no]", "yes"),
         ("service? [yes]", ""),
         ("[sluice-setup]", str(company)),
         ("is not empty", ""),
@@ -324,12 +378,13 @@ def test_a_terminal_is_asked_until_the_answers_fit(tmp_path, company, closing):
     printed = dialogue.process.communicate(timeout=60)[0]
     assert printed.startswith("Wrote sluice-setup: 3 core nodes behind nginx.") and dialogue.process.returncode == 0
     assert 'name: "n3@n3.example"' in (tmp_path / "sluice-setup/n3/sluice.yaml").read_text()
+    assert (tmp_path / "sluice-setup/n1/rules/device-archive.yaml").exists()
 
 
 @pytest.mark.parametrize("end", ["Ctrl-D", "Ctrl-C"])
 def test_an_abandoned_dialogue_leaves_nothing(tmp_path, closing, end):
     dialogue = closing(Dialogue(tmp_path))
-    for expected in ("single node?", "connect to [", "private CA?", "passwords?", "service?"):
+    for expected in ("single node?", "connect to [", "private CA?", "passwords?", "lost ones?", "service?"):
         dialogue.answer(expected, "\n")
     dialogue.answer("Folder", "\x04" if end == "Ctrl-D" else "")
     if end == "Ctrl-C":

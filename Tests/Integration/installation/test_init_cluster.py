@@ -3,6 +3,7 @@
 import base64
 import datetime
 import json
+import shutil
 import socket
 import ssl
 
@@ -111,20 +112,25 @@ def test_a_core_node_raises_the_alarm_for_the_certificate_of_nginx(tmp_path, clo
     site = closing(Site())
     report = site.create("--core", "127.0.0.2", "--nginx", "127.0.0.1", *files("soon"))
     site.start("n1", *commands(report, "start"))
-    site.wait(lambda: alarms() == ["certificate_expiring/dashboard"])
+    site.wait(lambda: alarms() == ["certificate_expiring/proxy"])
     wait_until_serving(site, ["n1"])
     [reload] = commands(site.init("renew", *files("later")), "reload")
     site.run(reload)
     site.wait(lambda: alarms() == [])
 
     # nginx accepts a node whose copy has expired.
-    tls = site.folder / "n1/tls"
-    (tls / "node-and-nginx.pem").write_text((tls / "node.pem").read_text() + (tmp_path / "old.pem").read_text())
+    copy = site.folder / "n1/tls/public.pem"
+    shutil.copy(tmp_path / "old.pem", copy)
     site.run(reload)
-    site.wait(lambda: alarms() == ["certificate_invalid/dashboard"])
+    site.wait(lambda: alarms() == ["certificate_invalid/proxy"])
     site.start("nginx", *commands(report, "nginx"))
     site.trust = lambda: ssl.create_default_context(cafile=tmp_path / "ca.pem")
     site.wait(lambda: site.request("/")[0] == 200)
+
+    # As after a change to a public CA.
+    copy.write_text("")
+    site.run(reload)
+    site.wait(lambda: alarms() == [])
 
 
 def test_three_core_nodes_and_a_replicant_behind_nginx(closing):
@@ -179,3 +185,22 @@ def test_three_core_nodes_and_a_replicant_behind_nginx(closing):
     resumed = closing(site.connect("app", "offline", **persistent))
     assert [message.payload for message in resumed.receive(2)] == [b"before", b"after"]
     assert site.wait(site.login)
+
+    # Its replacement has the first access rules in its folder, and applies the cluster's from the first client on.
+    site.sluice("n2", "ctl acl del all")
+    site.processes["n1"].wait()
+    shutil.rmtree(site.folder / "n1/data")
+    site.start("n1", commands(report, "start")[0])
+
+    def connect_to_n1() -> socket.socket:
+        plain = closing(socket.create_connection(("127.0.0.2", site.ports["node"] + 1), HANG_TIMEOUT, ("127.0.0.1", 0)))
+        plain.sendall(b"PROXY TCP4 192.0.2.9 127.0.0.2 1000 2000\r\n")
+        return site.trust().wrap_socket(plain, server_hostname="127.0.0.2")
+
+    site.wait(lambda: site.answer("device-1", site.password("device-1"), connect_to_n1()) == 0, 60)
+    assert closing(site.connect("device-1", sock=connect_to_n1())).publish("devices/device-1/a", "1", qos=1) == 0x87
+
+    removed = site.init("remove", "--replicant", "127.0.0.5")
+    for command in commands(removed, "nginx") + commands(removed, "leave"):
+        site.run(command)
+    assert site.processes["r4"].wait(HANG_TIMEOUT) == 0

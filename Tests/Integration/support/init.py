@@ -74,6 +74,9 @@ class Site:
         assert not check or done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
         return done
 
+    def sluice(self, node: str, command: str) -> subprocess.CompletedProcess:
+        return run_sluice(*command.split(), "--config", str(self.folder / node / "sluice.yaml"))
+
     def start(self, name: str, command: str) -> None:
         with open(self.home / f"{name}.log", "w") as log:
             self.processes[name] = subprocess.Popen(
