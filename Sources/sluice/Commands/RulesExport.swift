@@ -89,7 +89,9 @@ private struct RuleFolderWriter {
             let path = folder + file.path
             let old = FileReading.bytes(ofFile: path)
             let twice = defined.sorted { $0.key < $1.key }.lazy.filter { $0.key != path }.compactMap { other in
-                other.value.intersection(file.definitions ?? []).min().map { "\(other.key) also defines \($0)" }
+                other.value.intersection(file.definitions ?? []).min().map {
+                    "\(other.key) also defines \($0.split(separator: ".").joined(separator: " "))"
+                }
             }
             if old != file.bytes, let note = twice.first {
                 outcomes.append(Outcome(path: path, result: .duplicate, note: note))
