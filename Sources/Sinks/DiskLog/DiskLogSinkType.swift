@@ -36,7 +36,7 @@ struct DiskLogSinkType: SinkType {
         var worker = WorkerSettings.file
         worker.setDefaultBuffer(worker.maxBytes, environment)
         worker.readResourceOptions(action.values)
-        return try .file(action.name, settings, worker: worker)
+        return try .file(action.name, settings, worker: worker, hasStore: environment.hasStore)
     }
 
     private func template(_ action: SinkConfiguration) -> YAMLNode? {

@@ -1,3 +1,4 @@
+internal import Buffers
 package import Dispatcher
 package import RowQueue
 
@@ -5,10 +6,13 @@ extension SinkDefinition {
     /// Lines in files.
     /// - Throws: what is wrong with the settings, in words.
     package static func file(
-        _ name: String, _ settings: FileSettings, worker: WorkerSettings = .file
+        _ name: String, _ settings: FileSettings, worker: WorkerSettings = .file, hasStore: Bool = false
     ) throws(SinkFailure) -> SinkDefinition {
         let renderer = try FileRenderer(settings)
         let path = renderer.path
+        var worker = worker
+        // Nothing will be written before the path or the unit is changed, so the rows have to outlast a restart.
+        if hasStore, ServiceSandbox.current.obstacle(to: path.directory) != nil { worker.isStored = true }
         return SinkDefinition(
             name: name, type: "file", worker: worker.inOrder(renderer.constantTarget == nil ? .target : .total),
             renderer: renderer,

@@ -53,6 +53,6 @@ struct FileSinkType: SinkType {
         var worker = WorkerSettings.file
         worker.setDefaultBuffer(worker.maxBytes, environment)
         worker.readBufferAndBatch(values, environment)
-        return try .file(action.name, settings, worker: worker)
+        return try .file(action.name, settings, worker: worker, hasStore: environment.hasStore)
     }
 }

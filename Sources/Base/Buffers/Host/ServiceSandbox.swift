@@ -57,7 +57,7 @@ package struct ServiceSandbox: Sendable {
                 $0.point.count < $1.point.count
             })
         else { return nil }
-        if mount.root.hasSuffix("/systemd/inaccessible/dir") {
+        if mount.root.hasSuffix("/inaccessible/dir") {
             return "the systemd unit hides \(mount.point) (ProtectHome or InaccessiblePaths)"
         }
         guard mount.point == "/tmp" || mount.point == "/var/tmp",

@@ -3,7 +3,7 @@ import Glibc
 
 /// What systemd says about a service that has failed, or that it has just restarted.
 struct ServiceFailure: Sendable {
-    /// The automatic ones since it was last started by hand.
+    /// The automatic ones: systemd's `NRestarts`.
     let restarts: Int
     /// Nil if this user may not read the journal.
     let lastError: String?
@@ -34,7 +34,7 @@ struct ServiceFailure: Sendable {
     private static func lastError(in journal: String) -> String? {
         let lines = journal.split(whereSeparator: \.isNewline).reversed().drop { !$0.contains("Failed with result") }
         let run = lines.prefix { !$0.hasPrefix("Starting ") && !$0.contains("Scheduled restart job") }
-        let own = run.first { $0.hasPrefix("error") } ?? run.first { $0.hasPrefix("Error: ") }?.dropFirst(7)
+        let own = run.first { $0.contains(": error ") } ?? run.first { $0.hasPrefix("Error: ") }?.dropFirst(7)
         let ofSystemd = run.last { $0.hasPrefix("sluice.service: Failed") || $0.contains("Main process exited") }
         return (own ?? ofSystemd).map(String.init)
     }
