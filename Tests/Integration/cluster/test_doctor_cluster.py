@@ -113,6 +113,23 @@ def test_a_node_with_other_access_rules_and_then_another_cookie(cluster, tmp_pat
     (tmp_path / "2.yaml").write_text('rules: [{permission: deny, topics: ["b"]}]\n')
     wait_until(n1, lambda report: "For authorization.no_match, authorization.sources, there" in describe(report))
 
+    def differing_keys():
+        found = [alarm for alarm in n1.ask("alarms activated") if alarm["name"] == "access_rules_differ"]
+        return found[0]["details"]["keys"] if found else []
+
+    # The edited file counts for the alarm once it is loaded.
+    wait_for(lambda: differing_keys() == ["authorization.no_match"])
+    n2.ask("access reload")
+    wait_for(lambda: differing_keys() == ["authorization.no_match", "authorization.sources"])
+    assert "access_rules_differ" not in codes(examine(n1))
+    n2.terminate()
+    n2.config.write_text(n2.config.read_text().replace('"allow"', '"deny"'))
+    (tmp_path / "2.yaml").write_text("# A copy\n" + (tmp_path / "1.yaml").read_text())
+    n2.start()
+    wait_for_nodes([n1, n2], 2)
+    wait_for(lambda: not differing_keys())
+    assert "access_differs" not in codes(examine(n1))
+
     n2.terminate()
     n2.environment["COOKIE"] = secrets.token_hex(32)
     n2.start()

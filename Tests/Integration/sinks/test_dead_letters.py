@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from support.doctor import examine, only
 from support.rule_texts import sink_lines, webhook_rule
 from support.waiting import wait_for
 
@@ -109,6 +110,7 @@ def test_letters_of_a_removed_sink_stay(sluice, client, faulty_receiver):
     broker.write_rules("hook.yaml", "version: 1\n")
     result = broker.start().ctl("dlq", "replay", check=False)
     assert result.returncode != 0 and "http:hook is not running" in result.stderr
+    assert "removed action http:hook has 2 dead letters" in only(examine(broker), "dead_letters")["message"]
     assert groups(broker) == {("http:hook", "HTTP 400"): 2}
 
 
