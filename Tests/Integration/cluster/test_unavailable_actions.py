@@ -8,7 +8,7 @@ from support.broker import run_sluice
 from support.cluster import alarms, cores, join, rule_ids, wait_for_nodes
 from support.waiting import wait_for
 
-TOKEN = {"x-token": "${env:TOKEN}"}
+TOKEN = {"X-Token": "${env:TOKEN}"}
 
 
 def rules(**webhooks: dict) -> str:
@@ -51,7 +51,7 @@ def test_another_node_sends_the_rows_of_a_new_node_without_the_variables(cluster
         publish(publisher, topic, 0)
     wait_for(lambda: len(receiver.accepted) == 20, 20, lambda: f"20 rows\n{second.output}")
     assert numbers(receiver, "/header") == numbers(receiver, "/url") == list(range(10))
-    assert {request.headers["x-token"] for request in receiver.accepted if request.path == "/header"} == {"t"}
+    assert {request.headers["X-Token"] for request in receiver.accepted if request.path == "/header"} == {"t"}
 
     wait_for(lambda: any(alarm.startswith("peer_rules_incomplete:n2") for alarm in alarms(first)))
     for node in (first, second):

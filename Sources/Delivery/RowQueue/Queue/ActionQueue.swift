@@ -81,6 +81,7 @@ package final class ActionQueue: Sendable {
     private let state: Mutex<State>
     private let rawFlags = Atomic<UInt8>(0)
     private let rawIsUnlisted = Atomic(false)
+    private let rawIsSentByOthers = Atomic(false)
     private let changes = Atomic(0)
     private let damagedRows = Atomic(0)
     private let rawSenders = Atomic(Senders.all.rawValue)
@@ -118,6 +119,12 @@ package final class ActionQueue: Sendable {
     /// Whether the node cannot run its action, and no other node has announced it. The shared log would take its rows
     /// for those of a removed action.
     var isUnlisted: Bool { rawIsUnlisted.load(ordering: .acquiring) }
+
+    /// Whether the node cannot run its action, and a core can. Its rows then use the shared log even if that has one core.
+    var isSentByOthers: Bool {
+        get { rawIsSentByOthers.load(ordering: .acquiring) }
+        set { rawIsSentByOthers.store(newValue, ordering: .releasing) }
+    }
 
     func noteListed(_ stream: StreamName) {
         state.withLock { state in
@@ -240,6 +247,7 @@ package final class ActionQueue: Sendable {
 
     var belongsInSharedLog: Bool {
         logs.shared.conditions.contains(.replicated) || flags.contains(.hasSharedRows) || needsOneSender
+            || isSentByOthers
     }
 
     /// Whether the node has to store and send the rows itself.

@@ -217,11 +217,12 @@ final class QueueCoordinator {
             sharedStreamIDs: supervisor.streamIDs(in: shared),
             peerRows: reports.reduce(0) { $0 + ($1.key == name ? 0 : $1.value.queues[stream]?.ownRows ?? 0) })
         let conditions = logs.shared.conditions
+        let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }
+        queue.isSentByOthers = binding.entry.action.isUnavailable && isAttended
         if let known = source(among: reports)?.queues[stream]?.shared {
             queue.noteListed(stream)
             view.sharedRows = known.rows
             view.sharedBytes = known.bytes
-            let isAttended = reports.values.contains { $0.isReady && $0.queues[stream]?.isRunning == true }
             if isAttended, binding.entry.action.replicates || known.rows > 0 { view.senders = known.holders }
             if !isAttended, shared.isLeading { view.unattendedRows = known.rows }
             let isFull = known.bytes > queue.reader?.maxBytes ?? .max
