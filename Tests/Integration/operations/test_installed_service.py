@@ -1,4 +1,4 @@
-"""The tools beside an installed service, and a node under its unit. /etc and /var/tmp are replaced in a mount namespace."""
+"""The tools beside a service, and a node under its unit. A mount namespace replaces /etc or /var/tmp."""
 
 import json
 import os
@@ -104,7 +104,8 @@ def test_doctor_explains_a_restart_loop(machine):
     assert ("port_privileged" in codes(report)) == has_privileged_ports
     assert "node_stopped" not in codes(report)
 
-    override = "ReadWritePaths=-/srv\nCapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n"
+    capability = "CAP_NET_BIND_SERVICE"
+    override = f"ReadWritePaths=-/srv\nCapabilityBoundingSet={capability}\nAmbientCapabilities={capability}\n"
     machine.write("etc/systemd/system/sluice.service.d/override.conf", override)
     assert not {"data_protected", "port_privileged"} & set(codes(json.loads(machine.run("doctor", "--json").stdout)))
 
