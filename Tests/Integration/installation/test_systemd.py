@@ -173,6 +173,9 @@ class Installation:
             arrived[request.path[1:]].add(request.json["n"])
         return {rule: sorted(missing) for rule in RULES if (missing := self.acknowledged - arrived[rule])}
 
+    def rules_that_sent(self, token: str) -> set[str]:
+        return {request.path[1:] for request in list(self.receiver.seen) if token in request.headers["Authorization"]}
+
     def wait_until_whole(self) -> None:
         """Every node is ready, sees the others, and has all rules and the secret."""
         for name in CORES:
@@ -197,6 +200,10 @@ class Installation:
         server.upload(self.program, "/opt/sluice")
         server.run("sudo ln -s /opt/sluice/bin/sluice /usr/bin/sluice")
         for command in replacement_commands(lost):
+            if lost == "n1" and "rules export" in command:
+                # No server has n1.yaml at this point, and a restart must not take that for a deletion.
+                server.reboot()
+                self.wait_until_whole()
             self.operator.run(command)
         # It rightly reports that the receiver is down.
         wait_for_doctor(server, ignored_check="actions")
@@ -241,9 +248,8 @@ def test_rules_secrets_and_acknowledged_messages_outlive_every_server(network, p
         site.token = None
         site.publish()
         site.node("n3").run("sudo sluice ctl secrets set CRM_TOKEN", stdin=NEXT_TOKEN)
-        wait_for(
-            lambda: any(NEXT_TOKEN in request.headers["Authorization"] for request in site.receiver.seen), DEADLINE
-        )
+        # The receiver would refuse the old token permanently, so it stays down until no action sends that.
+        wait_for(lambda: site.rules_that_sent(NEXT_TOKEN) == RULES - {"api-literal"}, DEADLINE, "the new token")
         site.token = NEXT_TOKEN
         wait_for(lambda: not site.missing_rows(), DEADLINE, lambda: f"the rows {site.missing_rows()}")
 
