@@ -30,7 +30,7 @@ def add_table(node: Sluice) -> None:
 
 
 def wait_for_rules(node: Sluice, *ids: str) -> None:
-    wait_for(lambda: rule_ids(node) == sorted(ids), 30, lambda: f"the rules {ids}, not {rule_ids(node)}:\n{node.output}")
+    wait_for(lambda: rule_ids(node) == sorted(ids), 30, lambda: f"{ids}, not {rule_ids(node)}:\n{node.output}")
 
 
 def test_a_replaced_owner_keeps_the_rules_and_gets_their_files_back(cluster):
