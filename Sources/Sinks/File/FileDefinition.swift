@@ -1,4 +1,3 @@
-internal import Buffers
 package import Dispatcher
 package import RowQueue
 
@@ -12,7 +11,7 @@ extension SinkDefinition {
         let path = renderer.path
         var worker = worker
         // Nothing will be written before the path or the unit is changed, so the rows have to outlast a restart.
-        if hasStore, ServiceSandbox.current.obstacle(to: path.directory) != nil { worker.isStored = true }
+        if hasStore, OpenDirectory.isObstructed(path.directory) { worker.isStored = true }
         return SinkDefinition(
             name: name, type: "file", worker: worker.inOrder(renderer.constantTarget == nil ? .target : .total),
             renderer: renderer,

@@ -129,3 +129,18 @@ def test_rows_for_a_private_tmp_wait_and_every_failing_action_is_shown(sluice, c
         node.write_rules("a.yaml", rules(tmp_path))
         node.start()
         wait_for(lambda: sum(len(path.read_text().splitlines()) for path in tmp_path.glob("*.jsonl")) == 7)
+
+
+def test_rows_for_a_read_only_folder_outlast_the_restart_that_makes_it_writable(sluice, client, tmp_path):
+    rule = f'r: {{sql: SELECT payload FROM "t", actions: [{{file: {{path: {tmp_path}/ro/new/out.jsonl}}}}]}}'
+    (tmp_path / "ro").mkdir()
+    node = sluice(rules={"a.yaml": f"version: 1\nrules:\n  {rule}\n"}, run=False)
+    with namespaces("--mount", f"mount -t tmpfs -o ro tmpfs {tmp_path}/ro") as (enter, _):
+        node.wrapper = [*enter, *UNPRIVILEGED]
+        client(node.start()).publish("t", b"waited", qos=1)
+        wait_for(lambda: "ReadWritePaths" in run_doctor(node).stdout, what=lambda: run_doctor(node).stdout)
+        node.terminate()
+    node.wrapper = []
+    node.start()
+    output = tmp_path / "ro/new/out.jsonl"
+    wait_for(lambda: output.exists() and "waited" in output.read_text())
