@@ -84,14 +84,6 @@ package enum ArchiveOperations {
         if filter.series == .trace, filter.outcomes == nil { try Permission.administer.check(caller) }
     }
 
-    /// - Throws: if an answer's coverage says that there is no archive.
-    package static func requireArchive(in coverage: [CoverageGap]?) throws(ControlError) {
-        guard coverage?.contains(where: { $0.cause == .noArchive }) == true else { return }
-        throw ControlError(
-            .notFound,
-            "there is no archive, so nothing was recorded\nNext: write `archive: {flow: {}}` into a rule file")
-    }
-
     /// - Throws: if the folder has no archive of that name.
     static func check(_ archive: String?, in store: ArchiveStore) throws {
         guard archive != nil else { return }

@@ -13,7 +13,7 @@ struct ArchiveCommands: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "query", abstract: "Search the archives of all nodes, oldest row first.",
             discussion:
-                "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive, or none at all."
+                "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
         )
 
         @OptionGroup var filter: ArchiveFilterOptions
@@ -78,7 +78,6 @@ struct ArchiveCommands: ParsableCommand {
                 var request = ArchiveStatsRequest(query: query, by: by, every: every)
                 if every != nil { request.follow(try filter.time.zone()) }
                 let result = try source.stats(request, rules: rules)
-                try ArchiveOperations.requireArchive(in: result.coverage)
                 var report = SearchReport(zone: try filter.time.zone(), isJSON: source.target.json)
                 report.add(
                     missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings,

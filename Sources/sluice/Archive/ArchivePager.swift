@@ -22,8 +22,6 @@ struct ArchivePager {
             query.limit = min(Window.maxLimit, (limit ?? .max) - count)
             let page = try search(query)
             progress.clear()
-            // An archive may still be created while the command follows.
-            if query.follow != true { try ArchiveOperations.requireArchive(in: page.coverage) }
             report.add(
                 missing: page.missingNodes, gaps: page.gaps, damage: page.damage, warnings: page.warnings,
                 coverage: page.coverage)

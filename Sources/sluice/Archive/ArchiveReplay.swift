@@ -11,7 +11,7 @@ struct ArchiveReplay: NodeCommand {
         discussion: """
             A stateful rule runs on separate state, by the original times, and its actions get the results. Ctrl-C \
             cancels a replay. One that ends early exits with 1, and prints the --resume that continues it. It also \
-            exits with 1 if messages fail or are skipped or dropped, and with 4 if there is no archive.
+            exits with 1 if messages fail or are skipped or dropped.
             """)
 
     @OptionGroup var filter: ArchiveFilterOptions

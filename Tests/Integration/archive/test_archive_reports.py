@@ -47,15 +47,17 @@ def replay(broker: Sluice, *arguments: str) -> subprocess.CompletedProcess:
 
 def test_every_reader_says_that_there_is_no_archive(sluice: Any) -> None:
     broker = serve(sluice)
-    for words in (
-        ["archive", "query", "--since", "1h"],
-        ["archive", "stats"],
-        ["archive", "replay", "--to-topic", "again"],
-        ["trace", "client", "pump"],
+    for words, code in (
+        ("archive query --since 1h", 0),
+        ("archive query --since 1h --require-coverage", 1),
+        ("archive stats --json", 0),
+        ("archive stats --require-coverage", 1),
+        ("archive replay --to-topic again", 0),
+        ("trace client pump", 4),
     ):
-        result = command(broker, *words, check=False)
-        assert (result.returncode, result.stdout) == (4, ""), words
-        assert "there is no archive" in result.stderr and "`archive: {flow: {}}`" in result.stderr, words
+        result = command(broker, *words.split(), check=False)
+        said = result.stdout if "replay" in words else result.stderr
+        assert result.returncode == code and "there is no archive" in said and "`archive: {flow: {}}`" in said, result
     for options in ([], ["--json"]):
         source = ("--from", str(broker.data / "archive/flow"))
         result = run_sluice("rules", "try", 'SELECT * FROM "#"', *source, *options, check=False)
@@ -63,7 +65,6 @@ def test_every_reader_says_that_there_is_no_archive(sluice: Any) -> None:
     api = broker.api
     for page in (api.post("archive/query", {}), api.post("archive/stats", {}), api.get("clients/pump/timeline")):
         assert [gap["cause"] for gap in page["meta"]["coverage"]] == ["no_archive"]
-    assert api.error("POST", "archive/replay", {"query": {}, "to_topic": "again"})[0] == 404
 
 
 def test_a_replay_counts_only_what_its_rule_takes(node: Sluice) -> None:

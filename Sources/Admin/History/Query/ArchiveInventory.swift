@@ -105,8 +105,9 @@ struct ArchiveInventory {
     static func requireArchive(_ plane: ControlPlane, _ caller: Caller) throws {
         guard plane.archive.sinks.isEmpty else { return }
         let request = Request(filter: ArchiveFilter(), settles: false)
-        try ArchiveOperations.requireArchive(
-            in: ArchiveInventory(request, plane, caller, excluding: [], listsObjects: false).unarchived)
+        let inventory = try ArchiveInventory(request, plane, caller, excluding: [], listsObjects: false)
+        guard inventory.unarchived.contains(where: { $0.cause == .noArchive }) else { return }
+        throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
     }
 
     static func check(_ archive: String?, among known: Set<String>) throws(ControlError) {

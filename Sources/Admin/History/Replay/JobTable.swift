@@ -34,7 +34,8 @@ final class JobTable: Sendable {
         return job
     }
 
-    func start(_ progress: ReplayProgress, _ plane: ControlPlane) throws(ControlError) -> JobRecord {
+    func start(_ request: ReplayRequest, _ plane: ControlPlane) throws(ControlError) -> JobRecord {
+        let progress = try ReplayProgress(request, plane)
         let job = ReplayJob(progress, store)
         try state.withLock { state throws(ControlError) in
             try run(job, from: progress, in: state, plane)

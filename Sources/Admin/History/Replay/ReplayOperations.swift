@@ -101,11 +101,7 @@ package enum ReplayOperations {
             ([$0.toTopic, $0.toAction, $0.toRule].compactMap { $0 } + ($0.dryRun == true ? ["dry run"] : [])).joined(
                 separator: " ")
         }
-    ) { plane, caller, request in
-        let progress = try ReplayProgress(request, plane)
-        try ArchiveInventory.requireArchive(plane, caller)
-        return try plane.jobs.start(progress, plane)
-    }
+    ) { plane, _, request in try plane.jobs.start(request, plane) }
 
     package static let show = ControlOperation<Target, JobRecord>.query("jobs.show") { plane, _, job in
         try plane.jobs.job(job.id).record
