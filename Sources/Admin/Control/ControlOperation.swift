@@ -39,6 +39,9 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
         Self(name: name, permission: permission, audit: audit, peerTimeout: longTimeout, body: body)
     }
 
+    /// Whether it has an effect on the node or its clients.
+    package var isChange: Bool { audit != nil || permission == .publish }
+
     /// For a query that may read from the disk for a long time.
     package var slow: Self { with(peerTimeout: Self.longTimeout) }
 

@@ -11,20 +11,28 @@ package struct ControlClient: Sendable {
     }
 
     private let destination: Destination
+    private let refusal: ControlError?
 
-    package init(_ destination: Destination) { self.destination = destination }
+    /// - Parameter refusal: thrown instead of sending a change.
+    package init(_ destination: Destination, refusingChanges refusal: ControlError? = nil) {
+        self.destination = destination
+        self.refusal = refusal
+    }
 
     package func run<Request, Response>(_ operation: ControlOperation<Request, Response>, _ request: Request)
         throws(ControlError) -> Response
     {
-        try send(operation.name, ControlJSON.encode(request), seconds: Self.timeout(operation.name))
+        if let refusal, operation.isChange { throw refusal }
+        return try send(operation.name, ControlJSON.encode(request), seconds: Self.timeout(operation.name))
     }
 
     /// Runs it on all members of the node's cluster.
     package func gather<Request, Response>(
         _ operation: ControlOperation<Request, Response>, _ request: Request
     ) throws(ControlError) -> Gathered<Response> {
-        try send(operation.name + "?nodes=all", ControlJSON.encode(request), seconds: Self.timeout(operation.name) + 10)
+        if let refusal, operation.isChange { throw refusal }
+        return try send(
+            operation.name + "?nodes=all", ControlJSON.encode(request), seconds: Self.timeout(operation.name) + 10)
     }
 
     /// In seconds. A cluster is slow to agree when nodes are down, and `dlq` reads up to its whole queue from disk.

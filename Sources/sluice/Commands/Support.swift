@@ -27,20 +27,27 @@ enum Configuration {
     /// is not running, such as the sample of an unpacked tarball.
     /// - Parameter isCautious: for a command that must not reach the service by accident. It passes over the file in this
     ///   folder only if that has never had a node.
-    static func locateNode(_ file: String?, isCautious: Bool = false) -> String? {
-        guard named(file) == nil, InstalledService.exists else { return locate(file) }
+    /// - Returns: also the error for a change, which the user may have meant for a node that has run in this folder.
+    static func locateNode(_ file: String?, isCautious: Bool = false) -> (file: String?, refusal: ControlError?) {
+        guard named(file) == nil, InstalledService.exists else { return (locate(file), nil) }
         let service = InstalledService.configurationFile
-        guard access(localFile, F_OK) == 0, !InstalledService.isConfigured(by: localFile) else { return service }
+        guard access(localFile, F_OK) == 0, !InstalledService.isConfigured(by: localFile) else { return (service, nil) }
         let local = BrokerConfiguration.find(file: localFile, environment: .process(), catalogue: .full).configuration
-        guard let directory = local?.node.dataDirectory, !DataDirectory.isLocked(directory) else { return localFile }
+        guard let directory = local?.node.dataDirectory, !DataDirectory.isLocked(directory) else {
+            return (localFile, nil)
+        }
         let isUsed = access(directory + "/sluice.lock", R_OK) == 0
         // Without permission, it is unknown whether that node is running.
         guard isUsed ? !isCautious : errno != EACCES else {
             Problems.print(line: "Using ./\(localFile). For the installed service, add: --config \(service)")
-            return localFile
+            return (localFile, nil)
         }
         Problems.print(line: "Using \(service), because the node of ./\(localFile) is not running.")
-        return service
+        let refusal = ControlError(
+            .unreachable,
+            "nothing was changed, because the command may be meant for the stopped node of ./\(localFile)\n"
+                + "Next: start that node, or for the installed service add: --config \(service)")
+        return (service, isUsed ? refusal : nil)
     }
 
     private static let localFile = "sluice.yaml"
@@ -54,7 +61,7 @@ enum Configuration {
     /// begin at the file's folder.
     /// - Throws: after all problems have been printed.
     static func find(_ file: String?, isCautious: Bool = false) throws -> BrokerConfiguration {
-        try inFolder(of: locateNode(file, isCautious: isCautious)) {
+        try inFolder(of: locateNode(file, isCautious: isCautious).file) {
             BrokerConfiguration.find(
                 file: $0, environment: InstalledService.environment(ofConfiguration: $0), catalogue: .full)
         }
@@ -64,7 +71,7 @@ enum Configuration {
     /// Also prints the warnings about its access rules.
     /// - Throws: after all problems have been printed.
     static func load(_ file: String?) throws -> BrokerConfiguration {
-        try inFolder(of: locate(file) ?? locateNode(nil)) {
+        try inFolder(of: locate(file) ?? locateNode(nil).file) {
             let environment = InstalledService.environment(ofConfiguration: $0, warns: true)
             let loaded = BrokerConfiguration.load(file: $0, environment: environment, catalogue: .full)
             Problems.print(loaded.configuration?.identityWarnings(in: environment) ?? [])

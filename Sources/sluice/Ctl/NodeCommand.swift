@@ -59,8 +59,9 @@ struct NodeTarget: NodeSelection {
             guard apiKey == nil, cacert == nil else {
                 throw ControlError(.invalid, "--api-key and --cacert need --url")
             }
-            return ControlClient(
-                .socket(path: AdminSocket.path(dataDirectory: try Configuration.find(config).node.dataDirectory)))
+            let (file, refusal) = Configuration.locateNode(config)
+            let socket = AdminSocket.path(dataDirectory: try Configuration.find(file).node.dataDirectory)
+            return ControlClient(.socket(path: socket), refusingChanges: refusal)
         }
         let parts = (apiKey ?? ProcessInfo.processInfo.environment[EnvironmentOverrides.apiKeyVariable] ?? "").split(
             separator: ":", maxSplits: 1)

@@ -32,7 +32,7 @@ struct Doctor: ParsableCommand {
     func run() throws {
         // Before the collector changes the working directory.
         let bundlePath = bundle.map { URL(fileURLWithPath: $0).path }
-        let file = Configuration.locateNode(config).map { URL(fileURLWithPath: $0).path }
+        let file = Configuration.locateNode(config).file.map { URL(fileURLWithPath: $0).path }
         let evidence = EvidenceCollector(file: file, seconds: Int(timeout), withSupport: bundle != nil).collect()
         var report = DoctorReport(evidence)
         var failure: ControlError?

@@ -71,11 +71,15 @@ def test_the_commands_find_the_service_and_its_variables(sluice, machine):
     assert machine.run("rules", "check", "/etc/sluice/rules").returncode == 0
     assert "URL" in machine.run("rules", "check").stderr
 
-    # Stopping a node twice must not stop the service.
+    # A change that is meant for a stopped node must not reach the service.
     machine.write("data/sluice.lock", "")
     assert machine.run("status").returncode == 0
     stop = machine.run("stop")
     assert stop.returncode == 3 and CONFIG in stop.stderr and node.alive
+    for words in ("ctl acl del all", "ctl cluster leave --stop", "ctl publish t 1"):
+        change = machine.run(*words.split())
+        assert change.returncode == 3 and f"--config {CONFIG}" in change.stderr, change
+    assert machine.run("ctl", "publish", "t", "1", "--config", CONFIG).returncode == 0
 
     running = sluice({"node": {"name": "local@127.0.0.1"}})
     machine.write("sluice.yaml", f"node: {{data_dir: '{running.data}'}}\n")
