@@ -80,6 +80,26 @@ def test_unreplicated_rows_wait_on_disk_until_the_node_has_the_variable(cluster,
     wait_for(lambda: output.exists() and len(output.read_text().splitlines()) == 20)
 
 
+def test_a_backlog_outlasts_a_restart_without_the_variable(cluster, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, _: 503)
+    node = cluster("n1", env={"NAME": "out"})
+    document = json.loads(rules(t={"url": f"{receiver.url}/${{env:NAME}}", "order": "total"}))
+    document["rules"]["t"]["actions"] += [{"file": {"path": "${env:NAME}.jsonl", "buffer": {"mode": "disk"}}}]
+    node.write_rules("r.yaml", json.dumps(document))
+    wait_for(lambda: rule_ids(node) == ["t"])
+    node.ctl("actions", "pause", "file:t~2")
+    publish(client(node), "t", 0)
+    del node.environment["NAME"]
+    restart(node)
+    node.ctl("actions", "resume", "file:t~2")
+    publish(client(node), "t", 10)
+    receiver.fault = faulty_receiver().fault
+    restart(node, NAME="out")
+    wait_for(lambda: numbers(receiver, "/out") == list(range(20)), 20, lambda: str(numbers(receiver, "/out")))
+    output = node.data / "out.jsonl"
+    wait_for(lambda: output.exists() and output.read_text().split() == [f'{{"n":{n}}}' for n in range(20)])
+
+
 def test_the_messages_of_a_rule_that_a_node_cannot_compile_can_be_replayed(cluster, client, faulty_receiver):
     receiver = faulty_receiver()
     first, second = cores(cluster, "n1", "n2")
