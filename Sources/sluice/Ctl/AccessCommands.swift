@@ -128,15 +128,17 @@ struct ACLCommands: ParsableCommand {
                         name($0).escaped + $0.rules.map { "\n  \($0.text)" }.joined()
                     }
                 }
-                return TerminalTable(lists.flatMap { list in list.rules.map { row($0, for: name(list)) } }).text
+                return TerminalTable(
+                    lists.flatMap { list in list.rules.enumerated().map { row($1, number: $0 + 1, for: name(list)) } }
+                ).text
             }
         }
 
-        private func row(_ rule: JSONValue, for subject: String) -> [Cell] {
+        private func row(_ rule: JSONValue, number: Int, for subject: String) -> [Cell] {
             var rest = rule.members ?? [:]
             func take(_ key: String) -> String? { rest.removeValue(forKey: key).map { $0.string ?? $0.text } }
             let cells = [
-                Cell("For", subject), Cell("Permission", take("permission")), Cell("Action", take("action")),
+                Cell("For", subject), Cell("Rule", "\(number)"), Cell("Permission", take("permission")), Cell("Action", take("action")),
                 Cell("Topic", take("topic")),
             ]
             let more = rule.members == nil ? rule.text : rest.isEmpty ? nil : JSONValue.object(rest).text
@@ -153,6 +155,7 @@ struct ACLCommands: ParsableCommand {
             help:
                 "The name (omit it for all), then the rule in YAML: '{permission: allow, action: publish, topic: a/#}'."
         ) var nameAndRule: [String]
+        @Flag(help: "Put it before the list's other rules. The first matching rule decides.") var first = false
 
         func run(on node: NodeSession) throws {
             let usage = "usage: sluice ctl acl add clientid|username <Name> <Rule>, or: acl add all <Rule>"
@@ -163,33 +166,42 @@ struct ACLCommands: ParsableCommand {
             else {
                 throw ControlError(.invalid, "the rule is not valid YAML; \(usage)")
             }
-            try change(.append, .init(kind: kind, name: nameAndRule.dropLast().first ?? "", rules: [rule]), on: node)
+            let list = AccessOperations.RuleList(kind: kind, name: nameAndRule.dropLast().first ?? "", rules: [rule])
+            guard first else { return try change(.append, list, on: node) }
+            try report(node.client.run(AccessOperations.prependRules, list), on: node)
         }
     }
 
     struct Delete: NodeCommand {
-        static let configuration = command("del", "Remove the rules for a client, for a user, or for all.")
+        static let configuration = command("del", "Remove the rules for a client, for a user or for all, or one of them.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
             String
         @Argument(help: "The name (omit it for all).") var name: String?
+        @Option(help: ArgumentHelp("Remove only this rule of the list, counted from 1.", valueName: "number")) var rule: Int?
 
         func run(on node: NodeSession) throws {
             guard (kind == "all") == (name == nil) else {
                 throw ControlError(.invalid, "usage: sluice ctl acl del clientid|username <Name>, or: acl del all")
             }
-            try change(.remove, .init(kind: kind, name: name ?? ""), on: node)
+            guard let rule else { return try change(.remove, .init(kind: kind, name: name ?? ""), on: node) }
+            try node.change(AccessOperations.removeRule, .init(kind: kind, name: name ?? "", number: rule))
         }
     }
 
-    /// Warnings go to standard error, also with `--json`.
     private static func change(
         _ mode: AccessOperations.RuleMode, _ list: AccessOperations.RuleList, on node: NodeSession
     ) throws {
-        var changed = try node.client.run(AccessOperations.changeRules, .init(mode: mode, lists: [list]))
-        let warnings = changed.warnings.take() ?? []
+        try report(node.client.run(AccessOperations.changeRules, .init(mode: mode, lists: [list])), on: node)
+    }
+
+    /// Warnings go to standard error, also with `--json`.
+    private static func report(_ changed: AccessOperations.RulesChanged, on node: NodeSession) throws {
+        var changed = changed
+        let (warnings, overlaps) = (changed.warnings.take() ?? [], changed.overlaps.take() ?? [])
         try node.print(changed, text: Text.done(note: changed.note))
         Problems.print(warnings)
+        for overlap in overlaps { Problems.print(line: "warning: \(overlap)".escaped) }
     }
 }
 

@@ -74,6 +74,22 @@ package final class AccessDeployment: Sendable {
         node.accessChanged()
     }
 
+    /// Edits one subject's list as it is at the moment of the change, so that no concurrent change is lost.
+    func editRules(of subject: BuiltInRules.Subject, _ edit: (inout [SubmittedRule]) throws(AccessFailure) -> Void)
+        throws(AccessFailure)
+    {
+        func changes() throws(AccessFailure) -> [BuiltInRules.Change] {
+            var rules: [SubmittedRule] = []
+            for rule in access.rules.list.first(where: { $0.subject == subject })?.rules ?? [] {
+                do { rules.append(try SubmittedRule(rule)) } catch { throw AccessFailure("\(error)") }
+            }
+            try edit(&rules)
+            return [rules.isEmpty ? .remove(subject) : .replace(rules, subject)]
+        }
+        try change(access.rules, .accessRules, changes())
+        node.accessChanged()
+    }
+
     package func change(bans changes: [BanTable.Change]) throws(AccessFailure) {
         let shared = changes.filter {
             if case .remove(let kind, let who) = $0 { !access.bans.removeOwn(kind, who) } else { true }
@@ -105,15 +121,15 @@ package final class AccessDeployment: Sendable {
 
     @discardableResult
     private func change<Table: AccessTable>(
-        _ table: Table, _ name: MetaTableName, _ changes: [Table.Change]
+        _ table: Table, _ name: MetaTableName, _ changes: @autoclosure () throws(AccessFailure) -> [Table.Change]
     ) throws(AccessFailure) -> Int {
         let deadline = node.runtime.now + Self.timeout
         repeat {
             let count = try follower.sync { () throws(AccessFailure) -> Int? in
                 guard let store = follower.store, store.state.clusterID != 0 else {
-                    return expectsClusterState ? nil : try table.apply(changes)
+                    return expectsClusterState ? nil : try table.apply(changes())
                 }
-                return try replica.propose(table, name, changes, store)
+                return try replica.propose(table, name, changes(), store)
             }
             if let count { return count }
             node.runtime.sleep(milliseconds: 20)

@@ -84,6 +84,21 @@ package enum AccessOperations {
         package var note: String?
         /// Of the rules that were added; nil for none.
         package var warnings: [IdentityWarning]?
+        /// Earlier rules of the other permission that overlap a single added rule, with the next step; nil for none.
+        package var overlaps: [String]?
+    }
+
+    package struct RulePosition: ControlMessage {
+        package var kind: String
+        package var name: String
+        /// From 1.
+        package var number: Int
+
+        package init(kind: String, name: String, number: Int) {
+            self.kind = kind
+            self.name = name
+            self.number = number
+        }
     }
 
     /// Times are seconds since 1970.
@@ -123,7 +138,7 @@ package enum AccessOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, reviewRules,
+        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, prependRules, removeRule, reviewRules,
         warnings, bans,
         addBan, removeBans,
     ]
@@ -250,11 +265,7 @@ package enum AccessOperations {
     ) { plane, _, request in
         let changes = try request.lists.flatMap { list -> [BuiltInRules.Change] in
             let subject = try subject(of: list)
-            let rules = try list.rules.enumerated().map { index, rule throws -> SubmittedRule in
-                do { return try SubmittedRule(rule) } catch {
-                    throw ControlError(.rejected, "rule \(index + 1): \(error)")
-                }
-            }
+            let rules = try submitted(list)
             return switch request.mode {
             case .append: rules.map { .add($0, subject) }
             case .create: [.create(rules, subject)]
@@ -264,16 +275,53 @@ package enum AccessOperations {
         }
         try plane.access.change(rules: changes)
         guard request.mode != .remove else { return RulesChanged() }
-        let access = plane.access.access
+        return try review(request.lists, areFirst: false, plane.access.access)
+    }
+
+    package static let prependRules = ControlOperation<RuleList, RulesChanged>.change(
+        "acl.prepend", audit: { "\($0.kind) \($0.name)" }
+    ) { plane, _, list in
+        let rules = try submitted(list)
+        try plane.access.editRules(of: subject(of: list)) { $0 = rules + $0 }
+        return try review([list], areFirst: true, plane.access.access)
+    }
+
+    package static let removeRule = ControlOperation<RulePosition, Done>.change(
+        "acl.remove_rule", audit: { "rule \($0.number) of \($0.kind) \($0.name)" }
+    ) { plane, _, rule in
+        let subject = try subject(of: RuleList(kind: rule.kind, name: rule.name))
+        try plane.access.editRules(of: subject) { rules throws(AccessFailure) in
+            guard rule.number >= 1, rule.number <= rules.count else {
+                throw AccessFailure(
+                    "there is no rule \(rule.number) for \(subject.name)\nNext: sluice ctl acl list", .notFound)
+            }
+            rules.remove(at: rule.number - 1)
+        }
+        return Done()
+    }
+
+    /// - Parameter areFirst: whether the added rules begin their lists, instead of ending them.
+    private static func review(_ added: [RuleList], areFirst: Bool, _ access: AccessControl) throws -> RulesChanged {
         let check = access.identityCheck
-        let warnings = try request.lists.flatMap { list in
+        var (warnings, overlaps) = ([IdentityWarning](), [String]())
+        for list in added {
             let subject = try subject(of: list)
-            let earlierCount = access.rules.rules(for: subject).count - list.rules.count
-            return check.warnings(access.rules, for: subject).filter { $0.rule ?? 0 > earlierCount }
+            let earlierCount = areFirst ? 0 : max(0, access.rules.rules(for: subject).count - list.rules.count)
+            let numbers = earlierCount + 1..<earlierCount + 1 + list.rules.count
+            warnings += check.warnings(access.rules, for: subject).filter { numbers.contains($0.rule ?? 0) }
+            if added.count == 1, list.rules.count == 1 {
+                overlaps = RuleOverlap(list.rules[0]).warnings(at: earlierCount, of: subject, in: access.rules)
+            }
         }
         return RulesChanged(
             note: access.asksRules ? nil : "it has no effect: authorization.sources has no built_in_database",
-            warnings: warnings.nilIfEmpty)
+            warnings: warnings.nilIfEmpty, overlaps: overlaps.nilIfEmpty)
+    }
+
+    private static func submitted(_ list: RuleList) throws -> [SubmittedRule] {
+        try list.rules.enumerated().map { index, rule throws -> SubmittedRule in
+            do { return try SubmittedRule(rule) } catch { throw ControlError(.rejected, "rule \(index + 1): \(error)") }
+        }
     }
 
     private static func subject(of list: RuleList) throws(ControlError) -> BuiltInRules.Subject {
@@ -319,6 +367,6 @@ package enum AccessOperations {
     }
 }
 
-extension [IdentityWarning] {
+extension Array {
     fileprivate var nilIfEmpty: Self? { isEmpty ? nil : self }
 }
