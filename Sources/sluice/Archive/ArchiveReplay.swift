@@ -27,12 +27,16 @@ struct ArchiveReplay: NodeCommand {
     @Flag(help: "With --to-topic: keep the retain flag.") var keepRetain = false
     @Flag(help: "With --to-topic: also run the rules on the messages.") var throughRules = false
     @Flag(help: "Only count the messages, and what a rule's SQL makes of them.") var dryRun = false
+    @Flag(help: "Exit with 1 if the archives have not recorded all that is asked for.") var requireCoverage = false
     @OptionGroup var target: NodeTarget
 
     func run(on node: NodeSession) throws {
         let job = try watch(resume.map { try resume($0, on: node) } ?? start(on: node), node)
         try node.print(job, text: summary(of: job))
-        guard job.isSuccess else { throw ExitCode(1) }
+        if requireCoverage, job.hasGaps == nil {
+            Problems.print(line: "--require-coverage needs a replay that a node of 0.5 or later has started.")
+        }
+        guard job.isSuccess, !requireCoverage || job.hasGaps == false else { throw ExitCode(1) }
     }
 
     private func start(on node: NodeSession) throws -> JobRecord {

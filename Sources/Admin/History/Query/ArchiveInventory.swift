@@ -110,6 +110,17 @@ struct ArchiveInventory {
         throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
     }
 
+    /// - Throws: if an archive is named, and no node has it or its files.
+    static func require(_ archive: String?, _ plane: ControlPlane, _ caller: Caller) throws(ControlError) {
+        guard let archive, !plane.archive.sinks.contains(where: { $0.archive.settings.name == archive }) else { return }
+        var filter = ArchiveFilter()
+        filter.archive = archive
+        let request = Request(filter: filter, settles: false)
+        do { _ = try ArchiveInventory(request, plane, caller, excluding: [], listsObjects: false) } catch {
+            throw ControlError(error)
+        }
+    }
+
     static func check(_ archive: String?, among known: Set<String>) throws(ControlError) {
         guard let archive, !known.contains(archive) else { return }
         let next =

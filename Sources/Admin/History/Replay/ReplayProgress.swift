@@ -46,12 +46,14 @@ struct ReplayProgress: ControlMessage {
         filter.events = ["message.publish"]
         if let cursor { (filter.since, filter.until, after) = (cursor.since, cursor.until, cursor.after) }
         filter.until = min(filter.until ?? .max, now + 1)
+        try ArchiveInventory.require(filter.archive, plane, .local("replay"))
         self.request = request
         number = .random(in: 1 << 60 ... .max)
         savedAt = now
         record = JobRecord(
             id: String(number, radix: 16), node: plane.nodeName, dryRun: request.dryRun == true,
             cursor: request.query.cursor, startedAt: now)
+        record.hasGaps = false
         record.target =
             request.toTopic.map { "topic \($0)" } ?? request.toAction.map { "action \($0)" }
             ?? request.toRule.map { "rule \($0)" }
@@ -82,6 +84,7 @@ struct ReplayProgress: ControlMessage {
 
     mutating func add(problemsOf page: ReplayReader.Page) {
         add(notes: page.notes)
+        if page.hasGaps { record.hasGaps = true }
         if page.failedRows > 0 { record.failedRows = (record.failedRows ?? 0) + page.failedRows }
     }
 

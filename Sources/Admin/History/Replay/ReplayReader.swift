@@ -7,6 +7,8 @@ struct ReplayReader {
         var matches: [ArchivePage.Match]
         /// What the archive lacks.
         var notes: [String]
+        /// Whether a note is about missing messages.
+        var hasGaps: Bool
         var holes: [BackfillPeriod.Hole]
         var coverage: AnswerCoverage
         /// The rows on which the filter's SQL has failed.
@@ -51,9 +53,11 @@ struct ReplayReader {
             !repeats.isRepeat(match) && start.map { $0 < match.position } ?? true
         }
         if !matches.isEmpty { hasRows = true }
-        let warnings = found.coverage.adding(to: page.warnings, isEmpty: isAtEnd && !hasRows)
+        let isEmpty = isAtEnd && !hasRows
+        let warnings = found.coverage.adding(to: page.warnings, isEmpty: isEmpty)
+        let hasGaps = !gaps.isEmpty || !found.coverage.gaps(isEmpty: isEmpty).isEmpty
         return Page(
-            matches: matches, notes: gaps + warnings, holes: holes(in: found), coverage: found.coverage,
+            matches: matches, notes: gaps + warnings, hasGaps: hasGaps, holes: holes(in: found), coverage: found.coverage,
             failedRows: page.statistics.failedRows)
     }
 
