@@ -138,7 +138,8 @@ struct ACLCommands: ParsableCommand {
             var rest = rule.members ?? [:]
             func take(_ key: String) -> String? { rest.removeValue(forKey: key).map { $0.string ?? $0.text } }
             let cells = [
-                Cell("For", subject), Cell("Rule", "\(number)"), Cell("Permission", take("permission")), Cell("Action", take("action")),
+                Cell("For", subject), Cell("Rule", "\(number)"), Cell("Permission", take("permission")),
+                Cell("Action", take("action")),
                 Cell("Topic", take("topic")),
             ]
             let more = rule.members == nil ? rule.text : rest.isEmpty ? nil : JSONValue.object(rest).text
@@ -173,12 +174,14 @@ struct ACLCommands: ParsableCommand {
     }
 
     struct Delete: NodeCommand {
-        static let configuration = command("del", "Remove the rules for a client, for a user or for all, or one of them.")
+        static let configuration = command(
+            "del", "Remove the rules for a client, for a user or for all, or one of them.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
             String
         @Argument(help: "The name (omit it for all).") var name: String?
-        @Option(help: ArgumentHelp("Remove only this rule of the list, counted from 1.", valueName: "number")) var rule: Int?
+        @Option(help: ArgumentHelp("Remove only this rule of the list, counted from 1.", valueName: "number")) var rule:
+            Int?
 
         func run(on node: NodeSession) throws {
             guard (kind == "all") == (name == nil) else {

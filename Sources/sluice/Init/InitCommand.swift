@@ -12,7 +12,7 @@ struct InitCommand: ParsableCommand {
             sluice init
             sluice init --name <host> [--core <host> ...] [--replicant <host> ...] [--nginx <address>] [<options>]
             sluice init add [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
-            sluice init remove [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
+            sluice init remove [--core <name or host> ...] [--replicant <name or host> ...] [--dir <dir>]
             sluice init renew [--name <host> ...] [--drop-name <host> ...] [--cert <file> --key <file>] [--dir <dir>]
             """,
         discussion: """

@@ -44,7 +44,8 @@ struct RuleOverlap {
             return "rule \(earlier.number) for \(earlier.subject.name) comes first, and decides where both match: "
                 + "\(earlier.rule.text). If the new rule should decide there, \(next)"
         }
-        return named + (found.count > named.count ? ["further rules that come first: \(found.count - named.count)"] : [])
+        return named
+            + (found.count > named.count ? ["further rules that come first: \(found.count - named.count)"] : [])
     }
 
     private func contradicts(_ other: RuleOverlap) -> Bool {

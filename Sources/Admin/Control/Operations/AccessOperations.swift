@@ -138,7 +138,8 @@ package enum AccessOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, prependRules, removeRule, reviewRules,
+        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules,
+        prependRules, removeRule, reviewRules,
         warnings, bans,
         addBan, removeBans,
     ]

@@ -57,7 +57,8 @@ struct ReplayReader {
         let warnings = found.coverage.adding(to: page.warnings, isEmpty: isEmpty)
         let hasGaps = !gaps.isEmpty || !found.coverage.gaps(isEmpty: isEmpty).isEmpty
         return Page(
-            matches: matches, notes: gaps + warnings, hasGaps: hasGaps, holes: holes(in: found), coverage: found.coverage,
+            matches: matches, notes: gaps + warnings, hasGaps: hasGaps, holes: holes(in: found),
+            coverage: found.coverage,
             failedRows: page.statistics.failedRows)
     }
 

@@ -7,6 +7,16 @@ struct PlanCheck {
     private static let maxNames = 100
     /// Leaves room for a node's folder and `sluice.sock` in the 107 bytes of a socket's path.
     private static let maxDataDirectoryBytes = 88
+    /// A data directory may be in one of these, but not the folder itself.
+    private static let sharedFolders = """
+        /dev /dev/shm /home /media /mnt /opt \(SetupPlan.tarballFolder) /root /run /srv /tmp /usr /usr/local /var /var/backups \
+        /var/cache /var/lib /var/lib/private /var/local /var/log /var/mail /var/opt /var/run /var/spool /var/tmp
+        """.split(separator: " ")
+    /// Nor may it be in one of these.
+    private static let systemFolders = """
+        /bin /boot /etc /lib /lib64 /proc /sbin /sys /usr/bin /usr/include /usr/lib /usr/lib64 /usr/libexec /usr/local/bin \
+        /usr/local/etc /usr/local/lib /usr/local/sbin /usr/local/share /usr/sbin /usr/share
+        """.split(separator: " ")
 
     let plan: SetupPlan
 
@@ -62,6 +72,10 @@ struct PlanCheck {
         try require(
             path.utf8.count <= Self.maxDataDirectoryBytes,
             "--data-dir may have at most \(Self.maxDataDirectoryBytes) bytes, because the node's socket is in it.")
+        try require(
+            !Self.sharedFolders.contains(path[...])
+                && !Self.systemFolders.contains { (path + "/").hasPrefix($0 + "/") },
+            "--data-dir \(path) is a system folder. The node needs a folder of its own, such as /data/sluice.")
         try require(
             !plan.hasService || !ServiceUnit.hides(path + "/"),
             "The service cannot use --data-dir \(path), because it sees no home or temporary folders. "

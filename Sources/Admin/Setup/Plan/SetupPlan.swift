@@ -108,10 +108,11 @@ struct SetupPlan: Codable {
 
     /// - Returns: the request's nodes.
     mutating func remove(_ request: SetupRequest) throws -> [Node] {
-        var removed: [Node] = []
+        var (request, removed) = (request, [Node]())
+        (request.cores, request.replicants) = (hosts(named: request.cores), hosts(named: request.replicants))
         for (role, host) in try Self.hosts(of: request) {
             guard let index = nodes.firstIndex(where: { $0.role == role && $0.host == host }) else {
-                let known = nodes.map { "--\($0.role.rawValue) \($0.host)" }.joined(separator: ", ")
+                let known = nodes.map { "--\($0.role.rawValue) \($0.host) (\($0.label))" }.joined(separator: ", ")
                 throw SetupError.usage("--\(role.rawValue) \(host) is not among this setup's nodes: \(known).")
             }
             lastRemoved = max(lastRemoved ?? 0, nodes[index].number)
@@ -119,6 +120,17 @@ struct SetupPlan: Codable {
         }
         guard !cores.isEmpty else { throw SetupError.usage("A cluster needs a core node. Add another one first.") }
         return removed
+    }
+
+    /// Replaces `n2` and `n2@HOST` with the node's host. A word that is a node's host stays.
+    private func hosts(named items: [String]) -> [String] {
+        items.map { item in
+            SetupRequest.words(item).map { word in
+                let node =
+                    nodes.first { $0.host.description == word } ?? nodes.first { [$0.label, $0.name].contains(word) }
+                return node?.host.description ?? word
+            }.joined(separator: ",")
+        }
     }
 
     private static func hosts(of request: SetupRequest) throws -> [(Node.Role, SetupHost)] {

@@ -23,10 +23,12 @@ package struct SetupRequest {
     package init() {}
 
     static func hosts(_ items: [String]) throws -> [SetupHost] {
-        try items.flatMap { item in
-            let words = item.split { $0 == "," || $0 == " " }.map(String.init)
-            return try (words.isEmpty ? [item] : words).map { try SetupHost($0) }
-        }
+        try items.flatMap(words).map { try SetupHost($0) }
+    }
+
+    static func words(_ item: String) -> [String] {
+        let words = item.split { $0 == "," || $0 == " " }.map(String.init)
+        return words.isEmpty ? [item] : words
     }
 
     /// - Throws: for an option that the action would ignore.

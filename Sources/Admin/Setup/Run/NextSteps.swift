@@ -52,9 +52,16 @@ struct NextSteps {
                 Take \(nodes.map(\.label).joined(separator: ", ")) out of the cluster.
                 For a node that is lost, run on another instead: sluice ctl cluster force-leave \(nodes[0].name)
                 """, commands: commands)
+        let heir = plan.cores[0]
+        let folder = plan.hasService ? "/etc/sluice/rules" : word("\(heir.label)/rules")
+        let rules = Step(
+            id: "rules",
+            text:
+                "The rules of a removed node's files keep running. To edit them, write the files on a remaining node.",
+            commands: [sluice("rules export --to \(folder)", on: heir)])
         let erase = Step(
             id: "erase", text: "Erase the configuration and data of a removed node: its cookie and key remain valid.")
-        return (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [leave, check, erase]
+        return (plan.hasNginx ? [reloadNginx("Give nginx the new list of nodes.")] : []) + [leave, check, rules, erase]
     }
 
     /// - Parameter watchers: the nodes whose copy of nginx's certificate has changed.

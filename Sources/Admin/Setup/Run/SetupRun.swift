@@ -104,7 +104,9 @@ package enum SetupRun {
         guard old.isCluster else { throw SetupError("\(folder.path) is for a single node, which cannot be removed.") }
         var plan = old
         let nodes = try plan.remove(request)
-        guard !nodes.isEmpty else { throw SetupError.usage("--core or --replicant is missing: the node's host.") }
+        guard !nodes.isEmpty else {
+            throw SetupError.usage("--core or --replicant is missing: the node's name or host.")
+        }
         var warnings = PlanCheck(plan: plan).warnings
         for node in nodes where plan.names.contains(node.host) && !plan.nginx.contains(node.host) {
             warnings.append("Clients that connect to \(node.host) need another address.")

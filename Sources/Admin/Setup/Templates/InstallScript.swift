@@ -54,7 +54,8 @@ enum InstallScript {
             \#(hiddenPatterns)) fail "the service cannot see $(readlink -m $data). Mount the data's disk at $data instead." ;;
             esac
             if [ -e $data ] && [ "$(stat -L -c %U $data)" != sluice ] && [ -n "$(ls -A -I lost+found $data)" ]; then
-                fail "$data is not empty. If it has this node's data, run: chown -R sluice: $data"
+                [ -e $data/sluice.lock ] || fail "$data is not empty, and has no node's data. Run sluice init with an empty --data-dir."
+                fail "$data has a node's data. If it is this node's, and has nothing else, run: chown -R sluice: $data/"
             fi
             """#
         let dataFolder = "\n(umask 022 && install -d -o sluice -g sluice -m 700 $data)"

@@ -17,7 +17,9 @@ enum PermissionChecks {
                 Finding(
                     .problem, .disk, "data_denied", on: [node],
                     "The service's user, \(service.user), may not use data that another user owns: \(data.listed).",
-                    next: "Run as root: chown -R \(service.user.asShellWord): \((directory + "/").asShellWord)"))
+                    next: evidence.denials.hasForeignData
+                        ? "\(directory) has no node's data. Set node.data_dir to an empty folder of that user."
+                        : "Run as root: chown -R \(service.user.asShellWord): \((directory + "/").asShellWord)"))
         }
         return findings
     }

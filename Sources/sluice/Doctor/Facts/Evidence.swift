@@ -47,6 +47,8 @@ struct Evidence {
         var files: [File] = []
         /// Paths in the data directory.
         var data: [String] = []
+        /// The data directory has files, but no node has run in it.
+        var hasForeignData = false
     }
 
     /// The name of the node on this machine.

@@ -23,12 +23,14 @@ enum PermissionProbe {
         let directory = installation.dataDirectory
         let foreign = service.isDynamic ? [] : files(in: directory, notOwnedBy: user)
         let named = installation.files.filter { !$0.hasPrefix(directory + "/") }
+        let hasForeignData = foreign.count > 1 && access(directory + "/sluice.lock", F_OK) != 0 && errno == ENOENT
         return asRealUser(user, group, groups) {
             let files = named.filter { isDenied($0, R_OK) }.map { path in
                 let folders = HostFile.parents(of: path) + HostFile.parents(of: HostFile.resolved(path) ?? path)
                 return Evidence.Denials.File(path: path, folder: folders.last { isDenied($0, X_OK) })
             }
-            return Evidence.Denials(files: files, data: foreign.filter { isDenied($0, R_OK | W_OK) })
+            return Evidence.Denials(
+                files: files, data: foreign.filter { isDenied($0, R_OK | W_OK) }, hasForeignData: hasForeignData)
         } ?? .init()
     }
 
