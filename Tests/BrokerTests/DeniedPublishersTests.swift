@@ -30,13 +30,13 @@ import Testing
         deny(1)
         #expect(alarms(at: 1999) == [])
         #expect(alarms(at: 2000) == ["publisher_denied/c1"])
-        publishers.noteAllowed(key: 1)
+        publishers.noteAllowed(key: 1, now: 0)
         #expect(alarms(at: 2001) == [])
     }
 
     @Test(arguments: [false, true])
     func `a client that was allowed before, or has no login, needs ten denials in a row`(isAnonymous: Bool) {
-        if !isAnonymous { publishers.noteAllowed(key: 1) }
+        if !isAnonymous { publishers.noteAllowed(key: 1, now: 0) }
         deny(1, times: 9, isAnonymous: isAnonymous)
         #expect(alarms(at: Self.minute) == [])
         deny(1, isAnonymous: isAnonymous, now: Self.minute)
@@ -44,12 +44,40 @@ import Testing
     }
 
     @Test func `the alarm ends when its client is quiet, and returns with its next denial`() {
-        publishers.noteAllowed(key: 1)
+        publishers.noteAllowed(key: 1, now: 0)
         deny(1, times: 10)
         #expect(alarms(at: 15 * Self.minute - 1) == ["publisher_denied/c1"])
         #expect(alarms(at: 15 * Self.minute) == [])
         deny(1, now: 60 * Self.minute)
         #expect(alarms(at: 60 * Self.minute) == ["publisher_denied/c1"])
+    }
+
+    /// The alarms after the other nodes have said when they last allowed a message of client 1.
+    private func alarms(at now: Int64, allowedElsewhereAt time: Int64?) -> [String] {
+        publishers.settle(publishers.suspects(now: now), askedAt: now, allowedAt: time.map { [1: $0] } ?? [:])
+        return alarms(at: now)
+    }
+
+    @Test func `in a cluster the alarm waits for the other nodes, and a message that they allow ends it`() {
+        publishers.expectPeers()
+        deny(1)
+        #expect(alarms(at: 3000) == [])
+        #expect(alarms(at: 3000, allowedElsewhereAt: nil) == ["publisher_denied/c1"])
+        #expect(alarms(at: 5000, allowedElsewhereAt: 4000) == [])
+        #expect(publishers.lastAllowed(key: 1) == nil)
+        deny(1, now: 6000)
+        #expect(alarms(at: 9000, allowedElsewhereAt: nil) == [])
+    }
+
+    @Test func `a client that another node has allowed before needs ten denials since then`() {
+        publishers.expectPeers()
+        deny(1, now: 1000)
+        #expect(alarms(at: 4000, allowedElsewhereAt: 0) == [])
+        deny(1, times: 9, now: 6000)
+        #expect(alarms(at: 9000, allowedElsewhereAt: 5000) == [])
+        deny(1, times: 9, now: 10_000)
+        #expect(alarms(at: 10_000) == [])
+        #expect(alarms(at: 10_000, allowedElsewhereAt: 5000) == ["publisher_denied/c1"])
     }
 
     @Test func `scanners neither raise an alarm nor hide a device`() {

@@ -24,7 +24,8 @@ package final class ControlPlane: Sendable {
     package let history: any HistoryService
     let baselines = MetricBaselines()
     let listenerGate: ListenerGate
-    let accessDrift = AccessDrift()
+    private let accessDrift = AccessDrift()
+    private let denialInquiry = DenialInquiry()
     /// Asks the process to stop, as SIGTERM does.
     let terminate: @Sendable () -> Void
     let dataDirectory: String
@@ -74,7 +75,9 @@ package final class ControlPlane: Sendable {
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)
-        if node.hasThreads { accessDrift.start(self) }
+        guard node.hasThreads else { return }
+        accessDrift.start(self)
+        denialInquiry.start(self)
     }
 
     /// Waits for the operations that other nodes have asked for.
@@ -82,6 +85,7 @@ package final class ControlPlane: Sendable {
         monitor.stop()
         listenerGate.stop()
         accessDrift.stop()
+        denialInquiry.stop()
         history.stop { peers?.stop() }
         rules.coverage.stop()
     }

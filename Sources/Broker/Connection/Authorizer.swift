@@ -150,7 +150,7 @@ final class Authorizer {
                 return false
             }
             if !exchange(&connection.authorization.isLastAllowed, with: true) {
-                denials.publishers.noteAllowed(key: Self.publisherKey(of: session))
+                denials.publishers.noteAllowed(key: Self.publisherKey(of: session), now: context.now)
             }
             return true
         }

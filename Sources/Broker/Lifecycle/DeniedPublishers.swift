@@ -6,15 +6,16 @@ import Synchronization
 /// Finds the clients whose every message is denied, across their connections, and raises their alarms. Any thread.
 ///
 /// One denied message is enough for a client that has logged in and has never had one allowed. Other clients need
-/// ``minRepeated`` in a row, so that neither a stray denial nor a scanner raises an alarm. [ADR-0066]
+/// ``minRepeated`` in a row, so that neither a stray denial nor a scanner raises an alarm. In a cluster, a message that
+/// another node has allowed counts too, so such a client is only a suspect until the others have been asked. [ADR-0066]
 package final class DeniedPublishers: Sendable {
     /// The denied messages of a client since its last allowed one. Times are monotonic milliseconds.
     private struct Streak {
         let key: UInt64
         /// In the alarm's name. A client without an id of its own gets another one for each connection.
         let clientID: String
-        let startedAt: Int64
-        let minCount: Int
+        var startedAt: Int64
+        var minCount: Int
         var count = 0
         var lastAt: Int64 = 0
         var last: Refusal
@@ -23,8 +24,10 @@ package final class DeniedPublishers: Sendable {
         var question: AccessQuestion?
         /// Of the access rules that have last denied the question.
         var generation: UInt64 = 0
+        /// Whether the other nodes have been asked since it became a suspect.
+        var isConfirmed = false
 
-        func isReported(now: Int64) -> Bool { count >= minCount && now - startedAt >= grace && !isQuiet(now: now) }
+        func isSuspect(now: Int64) -> Bool { count >= minCount && now - startedAt >= grace && !isQuiet(now: now) }
         func isQuiet(now: Int64) -> Bool { now - lastAt >= quietPeriod }
     }
 
@@ -32,6 +35,24 @@ package final class DeniedPublishers: Sendable {
         var streaks: [UInt64: Streak] = [:]
         /// Fingerprints of the clients that have had a message allowed. A slot forgets its client for a later one.
         var allowed: [UInt32] = []
+        /// For each slot, the time of the last ``noteAllowed(key:now:)``; ``elsewhere`` if only other nodes had one.
+        var allowedAt: [Int64] = []
+        var hasPeers = false
+
+        func isReported(_ streak: Streak, now: Int64) -> Bool {
+            streak.isSuspect(now: now) && (streak.isConfirmed || !hasPeers)
+        }
+
+        func wasAllowed(_ key: UInt64) -> Bool { !allowed.isEmpty && allowed[slot(key)] == fingerprint(key) }
+
+        mutating func rememberAllowed(_ key: UInt64, at time: Int64) {
+            if allowed.isEmpty {
+                allowed = Array(repeating: 0, count: allowedSlots)
+                allowedAt = Array(repeating: 0, count: allowedSlots)
+            }
+            allowed[slot(key)] = fingerprint(key)
+            allowedAt[slot(key)] = time
+        }
     }
 
     private static let minRepeated = 10
@@ -39,10 +60,11 @@ package final class DeniedPublishers: Sendable {
     private static let grace: Int64 = 2000
     private static let quietPeriod: Int64 = 15 * 60_000
     /// Clients without a login may take half.
-    private static let maxStreaks = 2048
+    package static let maxStreaks = 2048
     private static let maxNamed = 10
     private static let maxQuestionSize = 1024
     private static let allowedSlots = 1 << 16
+    private static let elsewhere = Int64.min
 
     private let state = Mutex(State())
 
@@ -58,12 +80,13 @@ package final class DeniedPublishers: Sendable {
         state.withLock { state in
             let hasRoom = state.streaks.count < Self.maxStreaks / (client.isAnonymous ? 2 : 1)
             guard hasRoom || state.streaks[key] != nil else { return }
-            let wasAllowed = !state.allowed.isEmpty && state.allowed[Self.slot(key)] == Self.fingerprint(key)
             var streak =
                 state.streaks[key]
                 ?? Streak(
                     key: key, clientID: refusal.clientid ?? "", startedAt: now,
-                    minCount: wasAllowed || client.isAnonymous ? Self.minRepeated : 1, last: refusal, client: client)
+                    minCount: state.wasAllowed(key) || client.isAnonymous ? Self.minRepeated : 1, last: refusal,
+                    client: client)
+            if streak.isQuiet(now: now) { streak.isConfirmed = false }
             streak.count += 1
             streak.lastAt = now
             streak.last = refusal
@@ -74,17 +97,56 @@ package final class DeniedPublishers: Sendable {
     }
 
     /// Call it for a connection's first allowed message, and for the first after a denied one.
-    package func noteAllowed(key: UInt64) {
+    package func noteAllowed(key: UInt64, now: Int64) {
         state.withLock { state in
-            if state.allowed.isEmpty { state.allowed = Array(repeating: 0, count: Self.allowedSlots) }
-            state.allowed[Self.slot(key)] = Self.fingerprint(key)
+            state.rememberAllowed(key, at: now)
             state.streaks[key] = nil
         }
     }
 
     func isReported(key: UInt64, now: Int64) -> Bool {
-        state.withLock { $0.streaks[key]?.isReported(now: now) == true }
+        state.withLock { state in state.streaks[key].map { state.isReported($0, now: now) } ?? false }
     }
+
+    // MARK: Other nodes
+
+    /// From now on, a suspect is reported only after ``settle(_:askedAt:allowedAt:)``.
+    package func expectPeers() { state.withLock { $0.hasPeers = true } }
+
+    /// The keys to ask the other nodes about, including those of the clients that have an alarm.
+    package func suspects(now: Int64) -> [UInt64] {
+        state.withLock { $0.streaks.values.filter { $0.isSuspect(now: now) }.map(\.key) }
+    }
+
+    /// The time of the client's last ``noteAllowed(key:now:)`` on this node; nil if none is remembered.
+    package func lastAllowed(key: UInt64) -> Int64? {
+        let time = state.withLock { $0.wasAllowed(key) ? $0.allowedAt[Self.slot(key)] : Self.elsewhere }
+        return time == Self.elsewhere ? nil : time
+    }
+
+    /// Takes the other nodes' answers about the ``suspects(now:)`` of the time `askedAt`.
+    /// - Parameter allowedAt: the latest of their ``lastAllowed(key:)``, by this node's clock.
+    package func settle(_ suspects: [UInt64], askedAt: Int64, allowedAt: [UInt64: Int64]) {
+        state.withLock { state in
+            for key in suspects {
+                guard var streak = state.streaks[key] else { continue }
+                if let time = allowedAt[key] {
+                    if !state.wasAllowed(key) { state.rememberAllowed(key, at: Self.elsewhere) }
+                    guard time < streak.lastAt else {
+                        state.streaks[key] = nil
+                        continue
+                    }
+                    streak.minCount = Self.minRepeated
+                    // Only the last denial is known to have come after it.
+                    if time >= streak.startedAt { (streak.startedAt, streak.count) = (streak.lastAt, 1) }
+                }
+                streak.isConfirmed = streak.isSuspect(now: askedAt)
+                state.streaks[key] = streak
+            }
+        }
+    }
+
+    // MARK: Alarms
 
     /// For one thread, which keeps the changes of an alarm in order.
     /// - Parameter now: monotonic milliseconds.
@@ -97,7 +159,7 @@ package final class DeniedPublishers: Sendable {
             {
                 state.streaks[streak.key] = nil
             }
-            return state.streaks.values.filter { $0.isReported(now: now) }
+            return state.streaks.values.filter { [state] in state.isReported($0, now: now) }
         }.sorted { ($0.startedAt, $0.key) < ($1.startedAt, $1.key) }
         let types = Alarms.clients
         var problems = reported.prefix(Self.maxNamed).map { types.publisherDenied(Self.describe($0)) }

@@ -3,6 +3,8 @@ import Logging
 import MQTTCodec
 
 extension BrokerNode {
+    package var deniedPublishers: DeniedPublishers { services.denials.publishers }
+
     /// Has all shards look at their sessions by the rules and bans in force; returns at once. From any thread.
     package func accessChanged() {
         access?.changed()

@@ -36,37 +36,22 @@ final class AccessDrift: Sendable {
     }
 
     static let fingerprints = ControlOperation<Empty, Fingerprints>.query("doctor.access", .local) { plane, _, _ in
-        Fingerprints(version: plane.version, settings: plane.accessDrift.settings(plane))
+        Fingerprints(
+            version: plane.version,
+            settings: AccessFingerprints.all(plane.settings.active, plane.access.access, readsFiles: false))
     }.with(peerTimeout: .seconds(2))
 
     /// Milliseconds.
     private static let interval = 3000
 
     private let isStopped = Atomic(false)
-    /// By path, as of the start or the last reload: an edit has no effect before that.
-    private let fileHashes = Mutex<[String: UInt64]>([:])
 
     /// Polls until ``stop()``.
     func start(_ plane: ControlPlane) {
-        _ = settings(plane)
-        plane.onReload { [weak plane, self] in
-            fileHashes.withLock { $0 = [:] }
-            _ = plane.map(settings)
-            return []
-        }
         poll(plane, on: plane.node.runtime.makeQueue("access-drift"), previous: [])
     }
 
     func stop() { isStopped.store(true, ordering: .relaxed) }
-
-    private func settings(_ plane: ControlPlane) -> [String: UInt64] {
-        AccessFingerprints.all(plane.settings.active, plane.access.access) { path in
-            if let known = fileHashes.withLock({ $0[path] }) { return known }
-            let hash = AccessFingerprints.hash(ofFile: path)
-            fileHashes.withLock { $0[path] = hash }
-            return hash
-        }
-    }
 
     /// A result counts when it comes twice, because a change through the API does not reach all nodes at the same moment.
     private func poll(_ plane: ControlPlane, on queue: any TaskQueue, previous: [AccessDifference]) {

@@ -15,57 +15,34 @@ enum AccessFingerprints {
     private static let listenerKeys = [
         "enable_authn", "allow_anonymous", "mountpoint", "ssl_options.verify", "ssl_options.fail_if_no_peer_cert",
     ]
-    /// Keys of an authenticator or a source that decide nothing, and may well differ between machines.
-    private static let localKeys = ["enable", "ssl", "pool_size", "bootstrap_file", "bootstrap_type"]
-    /// Keys that may name a file.
-    private static let fileKeys = ["path", "public_key", "endpoint"]
 
-    /// By configuration key, with the API's changes and without secrets.
-    /// - Parameter file: gives ``hash(ofFile:)``.
-    static func all(_ configuration: BrokerConfiguration, _ control: AccessControl, file: (String) -> UInt64?)
+    /// By configuration key, with the API's changes and without secrets. An entry of a chain has a key of its own, such as
+    /// `authorization.sources (file)`.
+    /// - Parameter readsFiles: whether files count as a reload would leave them, instead of as they are loaded. It blocks.
+    static func all(_ configuration: BrokerConfiguration, _ control: AccessControl, readsFiles: Bool)
         -> [String: UInt64]
     {
-        func text(_ entries: [JSONValue]) -> String { entries.map { comparable($0, file).text }.joined() }
-        func chain(_ kind: ChainKind) -> String {
-            text(control.editor(of: kind).entries.filter(\.isEnabled).map(\.definition))
+        var texts: [String: String] = [:]
+        func add(_ entries: [ComparedEntry], at key: String) {
+            texts[key] = entries.map(\.id).joined(separator: " ")
+            for (index, entry) in entries.enumerated() {
+                let earlier = entries[..<index].count { $0.id == entry.id }
+                texts["\(key) (\(entry.id)\(earlier == 0 ? "" : " \(earlier + 1)"))"] =
+                    readsFiles ? entry.text { FileReading.bytes(ofFile: $0, limit: 1 << 30) } : entry.text
+            }
         }
-        var texts = ["authentication": chain(.authentication), "authorization.sources": chain(.authorization)]
+        let chains = control.comparedChains
+        add(chains.authentication, at: "authentication")
+        add(chains.sources, at: "authorization.sources")
         let authorization = control.authorizationChain.settings.json
         for key in ["no_match", "deny_action"] { texts["authorization.\(key)"] = authorization[key]?.text }
         var keys = nodeKeys
         for listener in configuration.listeners {
             let path = "listeners.\(listener.kind.rawValue).\(listener.name)."
             keys += listenerKeys.map { path + $0 }
-            texts[path + "authentication"] = text(
-                control.settings.listenerAuthenticators[listener.id]?.map(\.shown) ?? [])
+            add(chains.listeners[listener.id] ?? [], at: path + "authentication")
         }
         for key in keys { texts[key] = configuration.report.json(key) ?? "" }
         return texts.mapValues { stableHash(text: $0) }
-    }
-
-    /// Without its comment lines and empty lines; nil if it cannot be read. Blocks.
-    static func hash(ofFile path: String) -> UInt64? {
-        FileReading.bytes(ofFile: path, limit: 1 << 30).map { bytes in
-            let lines = bytes.split { $0 == 0x0A || $0 == 0x0D }.filter { line in
-                line.first { $0 != 0x20 && $0 != 0x09 }.map { $0 != UInt8(ascii: "#") } ?? false
-            }
-            return lines.reduce(0) { hash, line in line.withUnsafeBytes { stableHash($0, seed: hash) } }
-        }
-    }
-
-    /// A file counts with its contents, wherever it is.
-    private static func comparable(_ entry: JSONValue, _ file: (String) -> UInt64?) -> JSONValue {
-        var entry = entry
-        for key in localKeys { entry[key] = nil }
-        for key in fileKeys {
-            guard let value = entry[key],
-                let node = YAMLParser.parse(SourceFile(name: key, text: value.text)).documents.first
-            else { continue }
-            // The configuration's diagnostics have these.
-            var problems: [ConfigProblem] = []
-            let path = Interpolator(environment: .process()).resolve(node, &problems).text
-            if let hash = path.flatMap(file) { entry[key] = .string("\(hash)") }
-        }
-        return entry
     }
 }

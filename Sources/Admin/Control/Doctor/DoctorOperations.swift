@@ -17,7 +17,7 @@ package enum DoctorOperations {
         }
     }
 
-    static let all: [any AnyControlOperation] = [facts, AccessDrift.fingerprints]
+    static let all: [any AnyControlOperation] = [facts, AccessDrift.fingerprints, DenialInquiry.lastAllowed]
 
     /// It names the host's files and their modes, so it is not a part of the REST API.
     package static let facts = ControlOperation<Request, DoctorFacts>.query("doctor.facts", .local) {
@@ -52,7 +52,7 @@ extension DoctorFacts {
             version: plane.version, isQuickBuild: QuickBuild.isCurrent, state: readiness.state.rawValue,
             problems: readiness.problems,
             changedKeys: loaded.configuration.map { active.report.changes(to: $0.report) } ?? [],
-            accessSettings: AccessFingerprints.all(active, control, file: AccessFingerprints.hash),
+            accessSettings: AccessFingerprints.all(active, control, readsFiles: true),
             cookieRefusal: plane.cluster?.refusal.flatMap { $0.hasSuffix(MeshRefusal.cookie.explanation) ? $0 : nil },
             host: FileReading.bytes(ofFile: "/proc/sys/kernel/random/boot_id").map {
                 String(decoding: $0, as: UTF8.self)

@@ -29,10 +29,12 @@ extension AuthenticatorType {
 package struct AuthenticatorSettings: EntrySettings {
     let options: any AuthenticatorType
     package let shown: JSONValue
+    package let effective: JSONValue
 
-    package init(_ options: any AuthenticatorType, shown: JSONValue) {
+    package init(_ options: any AuthenticatorType, shown: JSONValue, effective: JSONValue) {
         self.options = options
         self.shown = shown
+        self.effective = effective
     }
 
     package var id: String { type(of: options).id }

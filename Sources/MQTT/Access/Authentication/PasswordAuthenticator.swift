@@ -74,15 +74,24 @@ final class PasswordAuthenticator: Authenticator {
             _ = try PasswordAuthenticator.parse(readFile(path), of: path, PasswordAlgorithm(hash))
         }
 
+        func contentHash(readFile: (String) -> [UInt8]?) -> UInt64? {
+            (try? PasswordAuthenticator.parse(readFile(path), of: path, PasswordAlgorithm(hash)))?.contentHash
+        }
+
         func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {
             try PasswordAuthenticator(users: .file(path: path), userID: userID, algorithm: PasswordAlgorithm(hash))
         }
     }
 
+    private struct LoadedFile {
+        var users: [[UInt8]: UserRecord] = [:]
+        var contentHash: UInt64?
+    }
+
     private let users: Users
     private let userID: UserID
     private let algorithm: PasswordAlgorithm
-    private let file: Mutex<[[UInt8]: UserRecord]>
+    private let file: Mutex<LoadedFile>
     private let verified = VerifiedPasswords(capacity: 20_000)
     /// What a user that there is not is compared with where there are no users at all.
     private let standardDecoy: PasswordHash?
@@ -97,29 +106,31 @@ final class PasswordAuthenticator: Authenticator {
         file = Mutex(try Self.read(users, algorithm))
     }
 
-    private static func read(_ users: Users, _ algorithm: PasswordAlgorithm) throws(AccessFailure) -> [[UInt8]:
-        UserRecord]
-    {
-        guard case .file(let path) = users else { return [:] }
+    private static func read(_ users: Users, _ algorithm: PasswordAlgorithm) throws(AccessFailure) -> LoadedFile {
+        guard case .file(let path) = users else { return LoadedFile() }
         return try parse(SecretFile.read(path), of: path, algorithm)
     }
 
     /// - Parameter bytes: nil for a missing file.
     private static func parse(_ bytes: [UInt8]?, of path: String, _ algorithm: PasswordAlgorithm)
-        throws(AccessFailure) -> [[UInt8]: UserRecord]
+        throws(AccessFailure) -> LoadedFile
     {
         guard let bytes else { throw AccessFailure("the password file \(path) does not exist") }
         do throws(AccessFailure) {
             let list = try UserFile.parse(bytes, content: .hash(algorithm))
-            return Dictionary(list.map { ($0.id.bytes, $0.user) }, uniquingKeysWith: { first, _ in first })
+            return LoadedFile(
+                users: Dictionary(list.map { ($0.id.bytes, $0.user) }, uniquingKeysWith: { first, _ in first }),
+                contentHash: ContentHash.ofLines(bytes))
         } catch { throw AccessFailure("the password file \(path): \(error)") }
     }
+
+    var contentHash: UInt64? { file.withLock { $0.contentHash } }
 
     func reload() throws(AccessFailure) -> Set<[UInt8]> {
         let read = try Self.read(users, algorithm)
         return file.withLock { known in
             defer { known = read }
-            return Set(known.keys.lazy.filter { read[$0] == nil })
+            return Set(known.users.keys.lazy.filter { read.users[$0] == nil })
         }
     }
 
@@ -147,14 +158,14 @@ final class PasswordAuthenticator: Authenticator {
     private func decoy(for id: String) -> PasswordHash? {
         switch users {
         case .store(let store): store.decoy(for: id)
-        case .file: file.withLock { $0.decoy(for: id) }
+        case .file: file.withLock { $0.users.decoy(for: id) }
         }
     }
 
     private func find(_ id: String) -> UserRecord? {
         switch users {
         case .store(let store): store.find(id)
-        case .file: file.withLock { $0[id.bytes] }
+        case .file: file.withLock { $0.users[id.bytes] }
         }
     }
 }

@@ -52,6 +52,8 @@ struct FileSourceOptions: SourceType {
 
     func check(readFile: (String) -> [UInt8]?) throws { _ = try read { readFile($0) } }
 
+    func contentHash(readFile: (String) -> [UInt8]?) -> UInt64? { (try? read { readFile($0) })?.contentHash }
+
     func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
         .file(try read(SecretFile.read))
     }

@@ -27,10 +27,12 @@ package enum SourceLookup {
 package struct SourceSettings: EntrySettings {
     let options: any SourceType
     package let shown: JSONValue
+    package let effective: JSONValue
 
-    package init(_ options: any SourceType, shown: JSONValue) {
+    package init(_ options: any SourceType, shown: JSONValue, effective: JSONValue) {
         self.options = options
         self.shown = shown
+        self.effective = effective
     }
 
     package var id: String { type(of: options).name }

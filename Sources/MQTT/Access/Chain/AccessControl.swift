@@ -159,6 +159,8 @@ package final class AccessControl: Sendable {
     /// The enabled entries, in the order of the chains.
     package var statuses: [ChainEntryStatus] { active.statuses }
 
+    package var comparedChains: ComparedChains { active.compared }
+
     package var logins: [ListenerLogin] { active.logins }
 
     package var identityCheck: IdentityCheck { IdentityCheck(settings.names, logins: logins) }

@@ -11,6 +11,7 @@ struct ActiveChains: Sendable {
     /// Of the sources that run, with the rules of those that are files.
     let sources: [(settings: SourceSettings, rules: AccessRules?)]
     let logins: [ListenerLogin]
+    let compared: ComparedChains
 
     func authentication(on listenerID: String) -> AuthenticationChain { listeners[listenerID] ?? authentication }
 
@@ -129,6 +130,13 @@ struct ChainBuilder: Sendable {
             resources.lines.warning(
                 "An authorization source has no effect; set no_match to deny.", metadata: ["problem": "\(problem)"])
         }
+        let compared = ComparedChains(
+            authentication: authenticators.map { ComparedEntry($0.link, $0.settings?.effective, $0.settings?.options) },
+            listeners: Dictionary(
+                uniqueKeysWithValues: listeners.map { id, chain in
+                    let own = zip(chain.links, settings.listenerAuthenticators[id] ?? [])
+                    return (id, own.map { ComparedEntry($0, $1.effective, $1.options) })
+                }), sources: sources.map { ComparedEntry($0.link, $0.settings?.effective, $0.settings?.options) })
         return ActiveChains(
             authentication: AuthenticationChain(authenticators.map(\.link), pool: resources.hashing),
             listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),
@@ -137,7 +145,7 @@ struct ChainBuilder: Sendable {
             sources: sources.compactMap { source in
                 let rules: AccessRules? = if case .file(let rules) = source.link.instance { rules } else { nil }
                 return source.settings.map { ($0, rules) }
-            }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions))
+            }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions), compared: compared)
     }
 
     /// Nil for a disabled entry.

@@ -6,6 +6,8 @@ package protocol ChainMember: Sendable {
     var rowProblem: String? { get }
     /// The PEM file that it presents to its server.
     var clientCertificateFile: String? { get }
+    /// Of what it has loaded from its password file or key file; nil if it has none.
+    var contentHash: UInt64? { get }
     /// Ends its threads. It may be called twice, and on one of those threads.
     func stop()
 }
@@ -14,6 +16,7 @@ extension ChainMember {
     package var problem: String? { nil }
     package var rowProblem: String? { nil }
     package var clientCertificateFile: String? { nil }
+    package var contentHash: UInt64? { nil }
     package func stop() {}
 }
 
@@ -25,8 +28,14 @@ final class ChainLink<Instance: Sendable>: Sendable {
     let instance: Instance
     let counts: DecisionCounts
     let member: (any ChainMember)?
+    /// Of an access list's rules.
+    private let rulesHash: UInt64?
 
-    init(id: String, _ instance: Instance, member: (any ChainMember)?, counts: DecisionCounts) {
+    var contentHash: UInt64? { rulesHash ?? member?.contentHash }
+
+    init(id: String, _ instance: Instance, member: (any ChainMember)?, counts: DecisionCounts, rulesHash: UInt64? = nil)
+    {
+        self.rulesHash = rulesHash
         self.id = id
         self.instance = instance
         self.member = member
@@ -48,7 +57,8 @@ extension ChainLink where Instance == any Authenticator {
 extension ChainLink where Instance == AuthorizationSource {
     convenience init(id: String, _ source: AuthorizationSource, counts: DecisionCounts = DecisionCounts()) {
         let member: (any ChainMember)? = if case .remote(let authorizer) = source { authorizer } else { nil }
-        self.init(id: id, source, member: member, counts: counts)
+        let rulesHash: UInt64? = if case .file(let rules) = source { rules.contentHash } else { nil }
+        self.init(id: id, source, member: member, counts: counts, rulesHash: rulesHash)
     }
 }
 

@@ -9,21 +9,26 @@ package protocol EntryType: Sendable {
     var files: [String] { get }
     /// Finds what would stop it at the start, without opening a connection.
     func check(readFile: (String) -> [UInt8]?) throws
+    /// The ``ChainMember/contentHash`` that it would have after a reload; nil also if the reload would fail.
+    func contentHash(readFile: (String) -> [UInt8]?) -> UInt64?
 }
 
 extension EntryType {
     package var files: [String] { [] }
     package func check(readFile: (String) -> [UInt8]?) throws {}
+    package func contentHash(readFile: (String) -> [UInt8]?) -> UInt64? { nil }
 }
 
 /// An enabled entry of `authentication` or `authorization.sources`.
 package protocol EntrySettings: Sendable {
     associatedtype Options
 
-    init(_ options: Options, shown: JSONValue)
+    init(_ options: Options, shown: JSONValue, effective: JSONValue)
     var id: String { get }
     /// As it is written, without secrets.
     var shown: JSONValue { get }
+    /// With its defaults and without secrets, the same however it is written.
+    var effective: JSONValue { get }
     var files: [String] { get }
 }
 

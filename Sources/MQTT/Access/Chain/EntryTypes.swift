@@ -32,7 +32,12 @@ package struct EntryTypes<Settings: EntrySettings>: Sendable {
     /// Nil for a disabled entry.
     func settings(_ entry: VariantValues) -> Settings? {
         let node = entry.values.node
-        return variants[index(node)].read(entry).map { Settings($0, shown: JSONValue(showing: node, secrets: secrets)) }
+        let variant = variants[index(node)]
+        return variant.read(entry).map {
+            Settings(
+                $0, shown: JSONValue(showing: node, secrets: secrets),
+                effective: JSONValue(effective: entry.values, of: variant.fields))
+        }
     }
 
     /// Reads an entry of the API. It holds its secrets itself, and nothing in it is interpolated.

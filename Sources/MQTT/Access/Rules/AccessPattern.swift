@@ -7,6 +7,7 @@ import Synchronization
 package final class AccessPattern: Sendable {
     /// No other pattern has it, also none that is gone.
     let number: UInt64
+    let sourceHash: UInt64
     private static let numbers = Atomic<UInt64>(0)
     /// Owned: freed by `deinit`.
     private nonisolated(unsafe) let code: OpaquePointer
@@ -23,6 +24,7 @@ package final class AccessPattern: Sendable {
         pcre2_set_match_limit_8(limits, 10_000)
         pcre2_set_depth_limit_8(limits, 1000)
         self.code = code
+        sourceHash = ContentHash.of(bytes)
         self.limits = limits
         number = Self.numbers.wrappingAdd(1, ordering: .relaxed).newValue
     }

@@ -22,6 +22,17 @@ package struct TopicPattern: Sendable, Equatable {
     /// Whether a first level `+` or `#` also matches one that begins with `$`, as in EMQX's access rules.
     private let matchesDollar: Bool
 
+    /// Equal for equal patterns.
+    var comparedText: String {
+        if let exact { return "eq " + String(decoding: exact, as: UTF8.self) }
+        return whole.pieces.reduce(matchesDollar ? "$ " : "- ") { text, piece in
+            switch piece {
+            case .text(let bytes): text + String(decoding: bytes, as: UTF8.self).debugDescription
+            case .value(let placeholder): text + placeholder.name
+            }
+        }
+    }
+
     /// - Throws: what is wrong with it, in words.
     package init(_ text: String, matchesDollar: Bool = false) throws(AccessRuleError) {
         self.matchesDollar = matchesDollar

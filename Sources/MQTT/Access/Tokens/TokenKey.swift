@@ -63,6 +63,8 @@ enum TokenKey: Sendable {
 /// A JWK set, by key identifier. [RFC 7517 §5]
 package struct TokenKeySet: Sendable {
     let keys: [(id: String?, key: TokenKey)]
+    /// Of the PEM text or the JWK set.
+    package private(set) var contentHash: UInt64?
 
     package init(secret: [UInt8]) { keys = [(nil, TokenKey.secret(secret))] }
 
@@ -70,6 +72,7 @@ package struct TokenKeySet: Sendable {
     package init?(pem: String) {
         guard let key = TokenKey(pem: pem) else { return nil }
         keys = [(nil, key)]
+        contentHash = ContentHash.ofLines(pem.bytes)
     }
 
     /// The claims of a token that one of the keys has signed and that holds now; nil for any other.
@@ -84,6 +87,7 @@ package struct TokenKeySet: Sendable {
         guard let items = JSONValue(bytes)?["keys"]?.items else { throw AccessFailure("it is not a JWK set") }
         keys = items.compactMap { item in TokenKey(jwk: item).map { (item["kid"]?.string, $0) } }
         guard !keys.isEmpty else { throw AccessFailure("the JWK set has no usable key") }
+        contentHash = ContentHash.of(items.map(\.text).sorted().joined().bytes)
     }
 
     /// Whether the token names a `kid` that is not in the set, so that a newer set might verify it.

@@ -25,6 +25,10 @@ final class TokenAuthenticator: Authenticator {
             if token.keySet == nil { _ = try TokenKeySource(token, lines: LogThrottle(Logger(label: "check"))) }
         }
 
+        func contentHash(readFile: (String) -> [UInt8]?) -> UInt64? {
+            TokenKeySource.contentHash(token, readFile: readFile)
+        }
+
         var verifiedNames: VerifiedNames {
             let claimed = AccessTemplate.placeholders(in: token.claims.map(\.value))
             return VerifiedNames(
@@ -62,6 +66,7 @@ final class TokenAuthenticator: Authenticator {
         try source.reload()
         return []
     }
+    var contentHash: UInt64? { source.contentHash }
     var problem: String? { source.health.current }
     var clientCertificateFile: String? { settings.keySet.flatMap(settings.tls.certificateFile(forURL:)) }
     func stop() { source.stop() }

@@ -65,6 +65,9 @@ final class TokenKeySource: Sendable {
 
     var isRemote: Bool { if case .url = origin { true } else { false } }
 
+    /// Nil for a secret, and for keys from a URL.
+    var contentHash: UInt64? { isRemote ? nil : state.withLock { $0.keys?.contentHash } }
+
     private var isKeySet: Bool {
         switch origin {
         case .file, .url: true
@@ -157,6 +160,14 @@ final class TokenKeySource: Sendable {
 
 // Reading keys.
 extension TokenKeySource {
+    /// The ``contentHash`` of the keys that are on disk; nil also if they cannot be used.
+    static func contentHash(_ settings: TokenSettings, readFile: (String) -> [UInt8]?) -> UInt64? {
+        if let place = settings.keySet { return readFile(place).flatMap { try? TokenKeySet(json: $0) }?.contentHash }
+        guard settings.algorithm == .publicKey else { return nil }
+        return settings.publicKey.flatMap(readFile).flatMap { TokenKeySet(pem: String(decoding: $0, as: UTF8.self)) }?
+            .contentHash
+    }
+
     private static func headers(_ settings: TokenSettings) throws(AccessFailure) -> [String] {
         do throws(AccessRuleError) {
             guard let lines = try HTTPHeaderTemplate(settings.headers, allowed: []).render({ _ in nil }) else {
