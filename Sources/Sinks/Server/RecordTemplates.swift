@@ -22,7 +22,7 @@ struct RecordTemplates: Sendable {
     }
 
     var mask: SecretMask {
-        lazyMask.value { SecretMask(encodingsOf: secrets.maskedValues + [password?.revealed ?? ""]) }
+        lazyMask.value { SecretMask(secrets.maskedValues + [password?.revealed ?? ""]) }
     }
 
     /// - Parameters:

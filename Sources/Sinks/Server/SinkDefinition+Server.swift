@@ -50,7 +50,7 @@ extension SinkDefinition {
             ServerSink(
                 try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings,
                 // Not the variables, which often name a server or a database that its errors have to show.
-                errorMask: SecretMask(encodingsOf: secrets.storedValues))
+                errorMask: SecretMask(secrets.storedValues))
         }
         self.thread = thread
         responseClasses = AttemptRecorder.responseClasses

@@ -37,7 +37,7 @@ package final class WebhookRenderer: RowRenderer {
 
     package var constantTarget: [UInt8]? { url.constantTarget }
 
-    package var mask: SecretMask { lazyMask.value { SecretMask(encodingsOf: settings.secrets) } }
+    package var mask: SecretMask { lazyMask.value { SecretMask(settings.secrets) } }
 
     package func render(
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext

@@ -148,7 +148,7 @@ final class WebhookSink: Sink {
     // MARK: Responses
 
     private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
-        let mask = request.reusableSignature.map { self.mask.adding([$0, PercentEncoding.encode($0)]) } ?? mask
+        let mask = request.reusableSignature.map { self.mask.adding([$0]) } ?? mask
         let verdict = judge.verdict(response, attempt: batch.attempt, mask: mask)
         var attempt = makeAttempt(batch, request.rows, verdict, mask, sent: request)
         attempt.status = response.status

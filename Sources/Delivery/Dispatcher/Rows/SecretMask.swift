@@ -1,33 +1,71 @@
+import Buffers
 import ConfigSchema
 import RowQueue
 
-/// Hides known secrets in text that is shown to operators or stored with a dead letter.
+/// Hides known secrets in text that is shown to operators or stored with a dead letter, in any form that ``EscapedText`` reads.
 package final class SecretMask: Sendable {
     package static let none = SecretMask([])
     private static let stars = Array("******".utf8)
     /// A shorter value would match ordinary text.
     private static let minLength = 4
 
-    /// Longest first, so that a secret that contains another is hidden whole.
+    /// A secret's first `length` bytes have been read, and the text goes on at `position`.
+    private struct Progress: Hashable {
+        let secret: Int
+        var length = 0
+        var position: Int
+    }
+
     private let secrets: [[UInt8]]
+    /// The bytes of a text at which a secret may start.
+    private let starts: Set<UInt8>
 
-    package convenience init(_ secrets: [String]) { self.init(bytes: secrets.map { Array($0.utf8) }) }
+    package convenience init(_ secrets: [String]) { self.init(known: [], secrets) }
 
-    private init(bytes: [[UInt8]]) {
-        secrets = Set(bytes).filter { $0.count >= Self.minLength }.sorted { $0.count > $1.count }
+    private init(known: [[UInt8]], _ more: [String]) {
+        // A receiver may quote a part of a URL after decoding it.
+        let forms = more.flatMap { [Array($0.utf8), PercentEncoding.decodeLeniently($0.utf8)] }
+        secrets = Array(Set(known + forms)).filter { $0.count >= Self.minLength }
+        starts = Set(secrets.map { $0[0] } + EscapedText.markers)
     }
 
-    package func adding(_ more: [String]) -> SecretMask { SecretMask(bytes: secrets + more.map { Array($0.utf8) }) }
+    package func adding(_ more: [String]) -> SecretMask { SecretMask(known: secrets, more) }
 
+    /// Secrets that overlap are hidden as one.
     package func masking(_ bytes: [UInt8]) -> [UInt8] {
-        secrets.reduce(bytes) { Self.holds($0, $1) ? $0.replacing($1, with: Self.stars) : $0 }
+        guard !secrets.isEmpty else { return bytes }
+        let text = EscapedText(bytes: bytes)
+        var masked: [UInt8] = []
+        var done = 0
+        for start in bytes.indices where starts.contains(bytes[start]) {
+            guard let end = endOfSecret(in: text, from: start) else { continue }
+            if start >= done { masked += bytes[done..<start] + Self.stars }
+            done = max(done, end)
+        }
+        return done == 0 ? bytes : masked + bytes[done...]
     }
 
-    /// Most texts hold no secret, and `replacing` is slow to find that out.
-    private static func holds(_ text: [UInt8], _ secret: [UInt8]) -> Bool {
-        stride(from: 0, through: text.count - secret.count, by: 1).contains { start in
-            text[start] == secret[0] && text[start..<start + secret.count].elementsEqual(secret)
+    /// Of the longest one that starts there.
+    private func endOfSecret(in text: EscapedText, from start: Int) -> Int? {
+        var end: Int?
+        var open: [Progress] = []
+        var seen: Set<Progress> = []
+        func advance(_ progress: Progress, by readings: [EscapedText.Reading]) {
+            let rest = secrets[progress.secret][progress.length...]
+            for reading in readings where rest.starts(with: reading.bytes) {
+                let next = Progress(
+                    secret: progress.secret, length: progress.length + reading.bytes.count, position: reading.end)
+                if rest.count == reading.bytes.count {
+                    end = max(end ?? 0, reading.end)
+                } else if seen.insert(next).inserted {
+                    open.append(next)
+                }
+            }
         }
+        let first = text.readings(at: start)
+        for secret in secrets.indices { advance(Progress(secret: secret, position: start), by: first) }
+        while let progress = open.popLast() { advance(progress, by: text.readings(at: progress.position)) }
+        return end
     }
 
     package func masking(_ text: String) -> String {
