@@ -19,7 +19,7 @@ struct SecretTableTests {
 
     @Test(arguments: [
         ("", "v"), ("a b", "v"), ("-a", "v"), (String(repeating: "a", count: 129), "v"), ("a", ""), ("a", "v\u{0}"),
-        ("a", String(repeating: "v", count: SecretTable.maxValueBytes + 1)),
+        ("a", "v${x}w"), ("a", String(repeating: "v", count: SecretTable.maxValueBytes + 1)),
     ])
     func `an invalid name or value is refused`(name: String, value: String) throws {
         let table = try SecretTable(path: nil)

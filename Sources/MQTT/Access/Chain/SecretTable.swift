@@ -141,5 +141,9 @@ package final class SecretTable: AccessTable {
         guard value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F || [0x09, 0x0A, 0x0D].contains($0) }) else {
             throw AccessFailure("the value has a control character\nNext: encode a binary value as Base64")
         }
+        guard value.utf8.firstRange(of: "${".utf8) == nil else {
+            throw AccessFailure(
+                "the value contains ${, which a URL, header or body would take for a placeholder\nNext: choose a value without it")
+        }
     }
 }
