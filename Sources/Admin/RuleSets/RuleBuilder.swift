@@ -39,6 +39,7 @@ struct RuleBuilder {
 
     /// Unchanged rules are the same objects as in `previous`, with their counters.
     func rules(replacing previous: [InstalledRule], _ changes: inout ActiveRules.Changes) -> [InstalledRule] {
+        let unavailable = previous.filter { $0.loadError != nil }
         let previous = previous.filter { $0.loadError == nil }
         let byID = Dictionary(previous.map { ($0.id, $0) }) { first, _ in first }
         let handles = Set(sinks.values.map { ObjectIdentifier($0) })
@@ -54,11 +55,11 @@ struct RuleBuilder {
         }
         let kept = Set(rules.map(\.id))
         changes.removed = previous.map(\.id).filter { !kept.contains($0) }
-        return rules + loaded.unavailable.rules.compactMap(makeRule(unavailable:))
+        return rules + loaded.unavailable.rules.compactMap { rule in makeRule(unavailable: rule, letters: unavailable.first { $0.id == rule.id }?.letters) }
     }
 
     /// A rule that fails on each message of the topics, and so keeps it as a dead letter. [ADR-0065]
-    private func makeRule(unavailable rule: UnavailableRule) -> InstalledRule? {
+    private func makeRule(unavailable rule: UnavailableRule, letters: RuleLetterBudget?) -> InstalledRule? {
         func compile(_ topics: [String]) -> (sql: String, rule: CompiledRule)? {
             let sql = "SELECT 1 div (qos - qos) AS n FROM " + topics.map { "\"\($0)\"" }.joined(separator: ", ")
             return CompiledRule.compile(sql: sql, id: rule.id).rule.map { (sql, $0) }
@@ -70,7 +71,7 @@ struct RuleBuilder {
         return InstalledRule(
             settings, actions: [.missing(name: rule.id)], gate: nil, state: nil, deadLetter: nil, actionLetters: [nil],
             actionKeys: [ActionKey(name: rule.id, inlineType: "", destination: 0)],
-            letters: RuleLetterBudget(letterStore), contentHash: "")
+            letters: letters ?? RuleLetterBudget(letterStore), contentHash: "")
     }
 
     /// Changes with the rule, with each sink that it uses, and with the formats that it may republish in.

@@ -33,7 +33,7 @@ package final class InstalledRule: Sendable {
     /// By action.
     let actionKeys: [ActionKey]
     /// For the events that no `on_error` takes.
-    let letters: RuleLetterBudget
+    package let letters: RuleLetterBudget
     /// Where it is written: `rules/alert.yaml:3`.
     let origin: String
     let name: String

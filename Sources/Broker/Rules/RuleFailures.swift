@@ -207,7 +207,8 @@ final class RuleFailures {
             writer.kind == .result || writer.kind == .message && (message.traits.qos > 0 || rule.loadError != nil)
         else { return }
         // A replay removes the dead letter that this one replaces.
-        let admission = replay == nil ? rule.letters.admit(bytes: message.payload.count) : .accepted
+        let isAcknowledged = writer.kind == .result || message.traits.qos > 0
+        let admission = replay == nil ? rule.letters.admit(bytes: message.payload.count, isAcknowledged: isAcknowledged) : .accepted
         switch admission {
         case .disabled: return
         case .overLimit: return writer.tracer.note(rule, letter: nil, "over max_bytes_per_rule")

@@ -57,21 +57,28 @@ package final class RuleLetterBudget: Sendable {
 
     package let store: RuleLetterStore
     /// The bytes that were admitted and are not yet refilled, as of a time in monotonic milliseconds.
-    private let used = Mutex<(bytes: Int64, at: Int64)>((0, 0))
+    /// Those of unacknowledged messages are never refilled, because a lasting flood would evict the other dead letters.
+    private let used = Mutex<(bytes: Int64, at: Int64, unacknowledged: Int64)>((0, 0, 0))
 
     package init(_ store: RuleLetterStore) { self.store = store }
 
     /// A message that is larger than the bound is admitted too, unless the budget is used up.
-    package func admit(bytes: Int) -> Admission {
+    /// - Parameter isAcknowledged: false for QoS 0. Such messages get a quarter of the bound in all.
+    package func admit(bytes: Int, isAcknowledged: Bool = true) -> Admission {
         let limit = Int64(store.maxBytes)
         guard limit > 0, store.logs.local.isOpen else { return .disabled }
         let now = store.logs.runtime.now
+        let size = Int64(bytes + Self.overhead)
         let isAccepted = used.withLock { used in
             if case let refill = min(now - used.at, Self.refillTime) * limit / Self.refillTime, refill > 0 {
-                used = (max(0, used.bytes - refill), now)
+                (used.bytes, used.at) = (max(0, used.bytes - refill), now)
             }
             guard used.bytes < limit else { return false }
-            used.bytes += min(Int64(bytes + Self.overhead), limit / 2)
+            if !isAcknowledged {
+                guard used.unacknowledged + size <= limit / 4 else { return false }
+                used.unacknowledged += size
+            }
+            used.bytes += min(size, limit / 2)
             return true
         }
         guard isAccepted else {
