@@ -94,7 +94,8 @@ import Testing
     @Test func `unacknowledged messages get a quarter of a rule's budget, once`() {
         queue.rules.maxBytes = 10_000
         let budget = RuleLetterBudget(queue.rules)
-        #expect((0..<3).map { _ in budget.admit(bytes: 400, isAcknowledged: false) } == [.accepted, .accepted, .overLimit])
+        #expect(
+            (0..<3).map { _ in budget.admit(bytes: 400, isAcknowledged: false) } == [.accepted, .accepted, .overLimit])
         #expect(budget.admit(bytes: 5000) == .accepted)
         node.clock.advance(60_000)
         #expect(budget.admit(bytes: 400, isAcknowledged: false) == .overLimit)

@@ -14,7 +14,9 @@ struct SecretMaskTests {
         #expect(SecretMask([secret]).masking("<\(shown)> \(shown)") == "<******> ******")
     }
 
-    @Test(arguments: ["", "Zq9a", "Zq9a%2", "Zq9a%+1b", #"Zq9a\"#, #"Zq9a\u12"#, #"\ud83d\"#, #"\ud83d\u0041"#, "a%20b+c"])
+    @Test(arguments: [
+        "", "Zq9a", "Zq9a%2", "Zq9a%+1b", #"Zq9a\"#, #"Zq9a\u12"#, #"\ud83d\"#, #"\ud83d\u0041"#, "a%20b+c",
+    ])
     func `other text stays as it is`(text: String) {
         #expect(SecretMask(["Zq9a b+c", "a"]).masking(text) == text)
     }

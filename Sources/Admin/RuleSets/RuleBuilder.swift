@@ -55,7 +55,10 @@ struct RuleBuilder {
         }
         let kept = Set(rules.map(\.id))
         changes.removed = previous.map(\.id).filter { !kept.contains($0) }
-        return rules + loaded.unavailable.rules.compactMap { rule in makeRule(unavailable: rule, letters: unavailable.first { $0.id == rule.id }?.letters) }
+        return rules
+            + loaded.unavailable.rules.compactMap { rule in
+                makeRule(unavailable: rule, letters: unavailable.first { $0.id == rule.id }?.letters)
+            }
     }
 
     /// A rule that fails on each message of the topics, and so keeps it as a dead letter. [ADR-0065]

@@ -5,9 +5,18 @@ package import RowQueue
 /// Evaluates the dead letters of rules again, each for its own rule alone. A dead letter is removed when what the rule has
 /// made of it is committed. It blocks, so it is not for a shard's thread. [ADR-0043]
 package struct RuleLetterReplay {
+    package enum Outcome: Sendable {
+        /// The dead letter can be removed once the rows are committed. The steps are for its message's trace.
+        case replayed(steps: [UInt8])
+        case stays(String)
+    }
+
+    /// Returns the outcomes of the first dead letters, or none if the rule's actions had no room in time.
+    package typealias Evaluator = ([DeadLetter]) throws(SinkFailure) -> [Outcome]
+
     private enum Step: Sendable {
         /// For the first dead letters.
-        case committed([RuleReplayer.Outcome])
+        case committed([Outcome])
         case postponed
         case unknown
     }
@@ -23,13 +32,22 @@ package struct RuleLetterReplay {
 
     private let node: BrokerNode
     private let sinks: SinkRuntime
+    private let findEvaluator: (_ ruleID: String) throws(SinkFailure) -> Evaluator?
+    /// For the rules that this node cannot run.
+    private var evaluators: [String: Evaluator?] = [:]
     /// The rules whose actions have had no room. Later dead letters must not overtake the earlier ones.
     private var blocked: Set<String> = []
 
-    /// - Parameter limit: on those that are replayed, the oldest first.
-    package init(_ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, node: BrokerNode, sinks: SinkRuntime)
+    /// - Parameters:
+    ///   - limit: on those that are replayed, the oldest first.
+    ///   - findEvaluator: finds another node for a rule that this one cannot run.
+    package init(
+        _ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, node: BrokerNode, sinks: SinkRuntime,
+        findEvaluator: @escaping (_ ruleID: String) throws(SinkFailure) -> Evaluator?
+    )
         throws(SinkFailure)
     {
+        self.findEvaluator = findEvaluator
         self.node = node
         self.sinks = sinks
         var filter = filter
@@ -53,12 +71,19 @@ package struct RuleLetterReplay {
                 letters.count,
                 "the rule \(id) is not running; enable it or define a rule with that id, then replay again")
         }
+        guard let evaluate = try evaluator(of: rule) else {
+            return skip(
+                letters.count,
+                "neither \(node.name) nor another node that answers can run the rule \(id); "
+                    + "give a node the value that sluice ctl alarms list names, then replay again")
+        }
         guard !isDryRun else {
             replayed += letters.count
             return letters.count
         }
         let start = sinks.queues.runtime.read().wall
-        guard !blocked.contains(id), let outcomes = try run(letters, through: rule) else {
+        let outcomes = blocked.contains(id) ? [] : try evaluate(letters)
+        guard !outcomes.isEmpty else {
             blocked.insert(id)
             return skip(letters.count, "an action of the rule \(id) has no room; replay again when it has drained")
         }
@@ -74,9 +99,36 @@ package struct RuleLetterReplay {
         return outcomes.count
     }
 
-    /// - Returns: nil if the rule's actions had no room in time.
-    private func run(_ letters: [DeadLetter], through rule: InstalledRule) throws(SinkFailure) -> [RuleReplayer
-        .Outcome]?
+    private mutating func evaluator(of rule: InstalledRule) throws(SinkFailure) -> Evaluator? {
+        guard rule.loadError != nil else {
+            return { [node, sinks] letters throws(SinkFailure) in try Self.run(letters, through: rule, node, sinks) }
+        }
+        if let known = evaluators[rule.id] { return known }
+        let found = try findEvaluator(rule.id)
+        evaluators[rule.id] = .some(found)
+        return found
+    }
+
+    package static func canEvaluate(ruleID: String, on node: BrokerNode) -> Bool { runningRule(ruleID, node) != nil }
+
+    private static func runningRule(_ id: String, _ node: BrokerNode) -> InstalledRule? {
+        node.activeRules.rule(id).flatMap { $0.isEnabled && $0.loadError == nil ? $0 : nil }
+    }
+
+    /// The ``Evaluator`` for another node's dead letters.
+    package static func evaluate(_ letters: [DeadLetter], of id: String, node: BrokerNode, sinks: SinkRuntime)
+        throws(SinkFailure) -> [Outcome]
+    {
+        guard let rule = runningRule(id, node) else {
+            throw SinkFailure("the rule \(id) is no longer running; replay again")
+        }
+        return try run(letters, through: rule, node, sinks)
+    }
+
+    private static func run(
+        _ letters: [DeadLetter], through rule: InstalledRule, _ node: BrokerNode, _ sinks: SinkRuntime
+    )
+        throws(SinkFailure) -> [Outcome]
     {
         let clock = sinks.queues.runtime
         let deadline = clock.now + Self.maxWait
@@ -94,11 +146,11 @@ package struct RuleLetterReplay {
             case .postponed: clock.sleep(milliseconds: 10)
             case .unknown:
                 throw SinkFailure(
-                    "the replay stopped after \(replayed.counting("dead letter")) of rules, because their rows were not stored; "
+                    "the replay stopped, because the rows of the rule \(rule.id) were not stored; "
                         + "see sluice ctl alarms list, then replay again")
             }
         }
-        return nil
+        return []
     }
 
     private static func run(
@@ -109,7 +161,7 @@ package struct RuleLetterReplay {
         var room = rule.workers.map(\.roomForReplay).min() ?? .max
         guard room > 0, rule.state?.refusesMessages != true else { return finish(.postponed) }
         shard.pipeline.publishEvents()
-        var outcomes: [RuleReplayer.Outcome] = []
+        var outcomes: [Outcome] = []
         var derived = PublishPipeline.Outcome()
         for letter in letters where room > 0 {
             var outcome = stage.replayer.replay(letter, through: rule)

@@ -208,7 +208,8 @@ final class RuleFailures {
         else { return }
         // A replay removes the dead letter that this one replaces.
         let isAcknowledged = writer.kind == .result || message.traits.qos > 0
-        let admission = replay == nil ? rule.letters.admit(bytes: message.payload.count, isAcknowledged: isAcknowledged) : .accepted
+        let admission =
+            replay == nil ? rule.letters.admit(bytes: message.payload.count, isAcknowledged: isAcknowledged) : .accepted
         switch admission {
         case .disabled: return
         case .overLimit: return writer.tracer.note(rule, letter: nil, "over max_bytes_per_rule")

@@ -7,11 +7,7 @@ import Windows
 /// Gives archived messages and rules' dead letters to rules, and a replay's results to actions. Subscribers do not see the
 /// messages. Confined to its shard.
 final class RuleReplayer {
-    enum Outcome: Sendable {
-        /// The dead letter can be removed once the rows are committed. The steps are for its message's trace.
-        case replayed(steps: [UInt8])
-        case stays(String)
-    }
+    typealias Outcome = RuleLetterReplay.Outcome
 
     private let sets: ShardRules
     private let window: EvaluationWindow

@@ -113,7 +113,8 @@ package enum DeadLetterOperations {
     private static let maxShownBytes = 16 << 20
     private static let maxReplayLimit = 1_000_000
 
-    static let all: [any AnyControlOperation] = [groups, show, replay, purge, ReplicatedLetterAccess.isLeader]
+    static let all: [any AnyControlOperation] =
+        [groups, show, replay, purge, ReplicatedLetterAccess.isLeader] + LetterEvaluation.all
 
     /// By sink and cause.
     package static let groups: ControlOperation<DeadLetterQuery, [Group]> = ControlOperation<DeadLetterQuery, [Group]>
@@ -194,7 +195,7 @@ package enum DeadLetterOperations {
     package static let replay: ControlOperation<DeadLetterQuery, Replayed> = .change("dlq.replay", audit: \.summary) {
         plane, caller, query in
         try ReplicatedLetterAccess.run(replay, query, plane, caller) {
-            try replayLocally(plane, query)
+            try replayLocally(plane, caller, query)
         } merge: { own, replicated in
             Replayed(
                 replayed: own.replayed + replicated.replayed, skipped: own.skipped + replicated.skipped,
@@ -202,7 +203,9 @@ package enum DeadLetterOperations {
         }
     }
 
-    private static func replayLocally(_ plane: ControlPlane, _ query: DeadLetterQuery) throws -> Replayed {
+    private static func replayLocally(_ plane: ControlPlane, _ caller: Caller, _ query: DeadLetterQuery) throws
+        -> Replayed
+    {
         guard (1...maxReplayLimit).contains(query.limit ?? 1) else {
             throw ControlError(.invalid, "the limit must be a number from 1 to \(maxReplayLimit)")
         }
@@ -215,7 +218,9 @@ package enum DeadLetterOperations {
         var reasons = rows.skipped
         if query.to == nil {
             let events = try RuleLetterReplay(
-                filter, limit: limit - replayed, isDryRun: isDryRun, node: plane.node, sinks: plane.rules.active.runtime
+                filter, limit: limit - replayed, isDryRun: isDryRun, node: plane.node,
+                sinks: plane.rules.active.runtime,
+                findEvaluator: LetterEvaluation(plane: plane, caller: caller).evaluator(ofRule:)
             )
             replayed += events.replayed
             reasons.merge(events.skipped, uniquingKeysWith: +)

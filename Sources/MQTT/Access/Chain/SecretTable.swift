@@ -143,7 +143,8 @@ package final class SecretTable: AccessTable {
         }
         guard value.utf8.firstRange(of: "${".utf8) == nil else {
             throw AccessFailure(
-                "the value contains ${, which a URL, header or body would take for a placeholder\nNext: choose a value without it")
+                "the value contains ${, which a URL, header or body would take for a placeholder\nNext: choose a value without it"
+            )
         }
     }
 }

@@ -83,9 +83,11 @@ private struct ActionVerdict {
     private func problem(_ node: ActionFacts) -> Health? {
         guard node.isEnabled else { return nil }
         if let cause = node.unavailability {
-            let others = cluster.all.contains(where: \.isRunning) ? ", and another node sends those that are replicated" : ""
+            let others =
+                cluster.all.contains(where: \.isRunning) ? ", and another node sends those that are replicated" : ""
             return fullBuffer(node)
-                ?? Health(.cannotStart, "\(cause.asSentence) Its rows are queued\(others).", next: Health.provideMissingValue)
+                ?? Health(
+                    .cannotStart, "\(cause.asSentence) Its rows are queued\(others).", next: Health.provideMissingValue)
         }
         guard node.isRunning else {
             return Health(
