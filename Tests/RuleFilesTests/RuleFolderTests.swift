@@ -41,4 +41,29 @@ import Testing
         #expect(try paths(table(at: path)) == ["table-t-data-1.yaml", "t.yaml"])
         #expect(try paths(table(at: path), outsideExists: true) == ["t.yaml"])
     }
+
+    @Test(arguments: [
+        ("rules:\n  a:\n    sql: x\n  # kept\n  b: {sql: y}\n", "rules:\n  # kept\n  b: {sql: y}\n"),
+        ("rules:\n  b: {sql: y}\n  a:\n\n    sql: x\n", "rules:\n  b: {sql: y}\n"),
+        ("rules: {a: {sql: x}, b: {sql: z}}\n", #"{"rules":{"b":{"sql":"z"}}}"# + "\n"),
+        ("rules:\n  a: &same {sql: x}\n  b: *same\n", #"{"rules":{"b":{"sql":"x"}}}"# + "\n"),
+    ])
+    func `An excerpt keeps the meaning of the rest, and its text if it can`(text: String, rest: String) {
+        let excerpt = RuleFileExcerpt.removing(["rule:a"], from: SourceFile(name: "a.yaml", text: text))
+        #expect(String(decoding: excerpt.bytes, as: UTF8.self) == rest)
+    }
+
+    @Test(arguments: [("1", nil), ("2", "rule:b")] as [(String, String?)])
+    func `Equal variables are written once, and others must not change an object`(value: String, changed: String?) {
+        var folder = RuleFolder { _ in false }
+        folder.add([SourceFile(name: "a.yaml", text: "vars: {v: 1}\n")])
+        folder.add([
+            SourceFile(name: "v.yaml", text: "vars:\n  v: \(value)\n"),
+            SourceFile(name: "b.yaml", text: "rules: {b: {sql: \"${var:v}\"}}\n"),
+        ])
+        #expect(folder.files.contains { $0.path == "v.yaml" } == (changed != nil))
+        let written = folder.files.filter { $0.path != "v.yaml" }
+        let sources = written.map { SourceFile(name: $0.path, bytes: $0.bytes) }
+        #expect(folder.changedObject(of: written, in: sources) == changed)
+    }
 }

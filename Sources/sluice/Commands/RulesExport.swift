@@ -46,7 +46,7 @@ extension Rules {
             for owner in files.map(\.owner) where owners.insert(owner).inserted {
                 layout.add(files.filter { $0.owner == owner }.map { SourceFile(name: $0.path, text: $0.text) })
             }
-            let results = try writer.write(layout.files)
+            let results = try writer.write(layout)
             try node.print(results, text: results.lines(or: "No rules come from a node's files.", \.line))
             if files.count < committed.count {
                 Problems.print(line: "Applied rules and those of the API need no files; --all writes them too.")
@@ -54,7 +54,7 @@ extension Rules {
             guard results.contains(where: { [.differs, .duplicate].contains($0.result) }) else { return }
             Problems.print(
                 line: "Some files were not written.\n"
-                    + "Next: export to an empty folder and compare; --overwrite replaces the files that differ")
+                    + "Next: export to an empty folder and compare; --overwrite replaces the files that differ, unless there is a duplicate")
             throw ExitCode(5)
         }
     }
@@ -66,7 +66,7 @@ private struct RuleFolderWriter {
         enum Result: String, Encodable { case written, unchanged, replaced, differs, duplicate }
 
         let path: String
-        let result: Result
+        var result: Result
         var note: String?
 
         var line: String { "\(result.rawValue.padded(to: 10))\(path.escaped)" + (note.map { ": \($0.escaped)" } ?? "") }
@@ -76,13 +76,33 @@ private struct RuleFolderWriter {
     let folder: String
     let overwrites: Bool
 
-    func write(_ files: [RuleFolder.File]) throws(ControlError) -> [Outcome] {
+    func write(_ layout: RuleFolder) throws -> [Outcome] {
+        let present = RuleFileFinder.sources([folder], missingIsError: false).sources.filter { !AttachedData.isPart($0) }
+        var outcomes = plan(layout.files, among: present, overwrites: overwrites)
+        // A replaced file may have had objects of the file that is not written.
+        if outcomes.contains(where: { $0.result == .duplicate }) {
+            outcomes = plan(layout.files, among: present, overwrites: false)
+        }
+        let placed = zip(layout.files, outcomes).filter { ![.differs, .duplicate].contains($1.result) }.map(\.0)
+        let added = placed.filter { $0.definitions != nil }.map { SourceFile(name: folder + $0.path, bytes: $0.bytes) }
+        let kept = present.filter { source in !added.contains { $0.name == source.name } }
+        if let id = layout.changedObject(of: placed, in: added + kept) {
+            Problems.print(
+                line: "Nothing was written: the variables or defaults of other files would change \(id.escaped).\n"
+                    + "Next: use --overwrite or an empty folder, or merge by hand what sluice rules export prints")
+            throw ExitCode(5)
+        }
+        for (index, file) in layout.files.enumerated() where [.written, .replaced].contains(outcomes[index].result) {
+            outcomes[index].result = try write(file.bytes, to: outcomes[index].path)
+        }
+        return outcomes
+    }
+
+    /// One outcome per file.
+    private func plan(_ files: [RuleFolder.File], among present: [SourceFile], overwrites: Bool) -> [Outcome] {
         // Two definitions of one object would make the whole folder invalid.
         var defined: [String: Set<String>] = [:]
-        for source in RuleFileFinder.sources([folder], missingIsError: false).sources where !AttachedData.isPart(source)
-        {
-            defined[source.name] = RuleIndex.definitions([source])
-        }
+        for source in present { defined[source.name] = RuleIndex.definitions([source]) }
         if overwrites { for file in files { defined[folder + file.path] = nil } }
         var outcomes: [Outcome] = []
         for file in files {
@@ -97,7 +117,9 @@ private struct RuleFolderWriter {
                 outcomes.append(Outcome(path: path, result: .duplicate, note: note))
                 continue
             }
-            let result = old == file.bytes ? .unchanged : try write(file.bytes, to: path)
+            var status = stat()
+            let result: Outcome.Result =
+                old == file.bytes ? .unchanged : lstat(path, &status) != 0 ? .written : overwrites ? .replaced : .differs
             if result != .differs { defined[path] = file.definitions }
             outcomes.append(Outcome(path: path, result: result, note: file.note))
         }

@@ -16,6 +16,10 @@ package struct RuleFolder {
     /// A rule file comes after the files that it refers to.
     package private(set) var files: [File] = []
     private let exists: (String) -> Bool
+    /// The variables and defaults in ``files``.
+    private var shared: [String: String] = [:]
+    /// Of the objects in ``files``, among the files of their own owners.
+    private var meanings: [String: String] = [:]
 
     /// - Parameter exists: whether there is a file at a path outside the folder, which is absolute or relative to it.
     package init(exists: @escaping (String) -> Bool) { self.exists = exists }
@@ -24,8 +28,16 @@ package struct RuleFolder {
     /// - Parameter sources: with the parts of their tables and schemas.
     package mutating func add(_ sources: [SourceFile]) {
         let parts = RuleDocuments(sources.filter(AttachedData.isPart))
-        for source in sources where !AttachedData.isPart(source) {
+        let ruleFiles = sources.filter { !AttachedData.isPart($0) }
+        meanings.merge(RuleDocuments(ruleFiles).meanings) { first, _ in first }
+        for original in ruleFiles {
+            // Several owners may have the same variables and defaults.
+            let own = RuleDocuments([original]).shared.mapValues(\.value.canonicalJSON)
+            let repeated = Set(own.filter { shared[$0.key] == $0.value }.keys)
+            shared.merge(own) { first, _ in first }
+            let source = RuleFileExcerpt.removing(repeated, from: original)
             let document = RuleDocuments([source])
+            if !repeated.isEmpty, document.definitions.isEmpty { continue }
             for kind in [ResourceKind.table, .schema] {
                 for entry in document[kind] { addData(of: entry, kind, parts.parts(of: kind, entry.name)) }
             }
@@ -33,11 +45,19 @@ package struct RuleFolder {
         }
     }
 
+    /// The id of an object of these files that other variables or defaults would change.
+    /// - Parameter folder: all rule files that would lie in the folder.
+    package func changedObject(of written: [File], in folder: [SourceFile]) -> String? {
+        let sources = written.filter { $0.definitions != nil }.map { SourceFile(name: $0.path, bytes: $0.bytes) }
+        let together = RuleDocuments(folder).meanings
+        return RuleDocuments(sources).meanings.keys.filter { together[$0] != meanings[$0] }.min()
+    }
+
     private mutating func addRuleFile(
         named path: String, _ bytes: [UInt8], definitions: Set<String>, note: String? = nil
     ) {
         guard !files.contains(where: { $0.definitions != nil && $0.bytes == bytes }) else { return }
-        let last = path.utf8.split(separator: UInt8(ascii: "/")).last ?? path.utf8[...]
+        let last = path.utf8.split(separator: UInt8(ascii: "/")).last ?? "".utf8[...]
         var name = String(decoding: last.drop { $0 == UInt8(ascii: ".") }.filter { $0 >= 0x20 }, as: UTF8.self)
         if !RuleFileFinder.isRuleFile(name) { name = (name.isEmpty ? "rules" : name) + ".yaml" }
         // Several folders or nodes may use one name.

@@ -53,7 +53,8 @@ package struct RuleDocuments {
     private(set) var attachedData: [String: [YAMLNode]] = [:]
     package private(set) var testDefaults: YAMLNode?
     private(set) var problems: [ConfigProblem] = []
-    private var taken: [String: YAMLNode] = [:]
+    /// The keys of the ``definitions``.
+    private(set) var taken: [String: YAMLNode] = [:]
 
     static let roots = [
         "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
