@@ -54,7 +54,8 @@ extension Rules {
             guard results.contains(where: { [.differs, .duplicate].contains($0.result) }) else { return }
             Problems.print(
                 line: "Some files were not written.\n"
-                    + "Next: export to an empty folder and compare; --overwrite replaces the files that differ, unless there is a duplicate")
+                    + "Next: export to an empty folder and compare; --overwrite replaces the files that differ, unless there is a duplicate"
+            )
             throw ExitCode(5)
         }
     }
@@ -77,7 +78,9 @@ private struct RuleFolderWriter {
     let overwrites: Bool
 
     func write(_ layout: RuleFolder) throws -> [Outcome] {
-        let present = RuleFileFinder.sources([folder], missingIsError: false).sources.filter { !AttachedData.isPart($0) }
+        let present = RuleFileFinder.sources([folder], missingIsError: false).sources.filter {
+            !AttachedData.isPart($0)
+        }
         var outcomes = plan(layout.files, among: present, overwrites: overwrites)
         // A replaced file may have had objects of the file that is not written.
         if outcomes.contains(where: { $0.result == .duplicate }) {
@@ -119,7 +122,8 @@ private struct RuleFolderWriter {
             }
             var status = stat()
             let result: Outcome.Result =
-                old == file.bytes ? .unchanged : lstat(path, &status) != 0 ? .written : overwrites ? .replaced : .differs
+                old == file.bytes
+                ? .unchanged : lstat(path, &status) != 0 ? .written : overwrites ? .replaced : .differs
             if result != .differs { defined[path] = file.definitions }
             outcomes.append(Outcome(path: path, result: result, note: file.note))
         }

@@ -157,13 +157,18 @@ final class ClusterRules: RuleSource {
             do throws(MetaFailure) {
                 try releaseCopies()
                 try submit(sources, objects, hash: hash, to: meta.state, again: again)
-                return try releaseCopies()
+                try releaseCopies()
+                break
             } catch {
                 guard case .conflict = error, attempt < Self.maxAttempts,
                     meta.state.rules.number != generation
                 else { throw error }
             }
         }
+        let after = meta.state
+        record.note(accepted: objects.filter(after.isActive), heldBack: objects.filter { !after.isActive($0) })
+        let earlier = before.rules.bundles[options.nodeName]?.objects.filter(before.isActive) ?? []
+        installer.warn(ofRemoved: earlier.map(\.id).filter { after.rules.objects[$0] == nil }, from: sources)
     }
 
     /// Objects that differ from another owner's active version are held back. Committed files that this installation
@@ -180,7 +185,8 @@ final class ClusterRules: RuleSource {
         // The committed files differ from the offered ones after a rollback.
         let known = [offer, comparison.previous?.hash].compactMap { $0 }
         let areNew = known.first.map { !record.hasHad($0) } ?? !record.hasSeenChange
-        var submission = comparison.submission(of: objects, on: occasion, areNew: areNew)
+        var submission = comparison.submission(
+            of: objects, on: occasion, areNew: areNew, unfamiliar: record.unfamiliar(among: objects))
         guard known.isEmpty || !known.allSatisfy(record.hasHad) else {
             return try commit(sources, submission, hash: hash)
         }

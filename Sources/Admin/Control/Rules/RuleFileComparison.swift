@@ -43,8 +43,12 @@ struct RuleFileComparison {
     /// - Parameters:
     ///   - own: the objects in this node's files.
     ///   - areNew: whether they came with a new installation, and so may be older than the cluster's rules.
-    func submission(of own: [RuleObject], on occasion: Occasion, areNew: Bool = false) -> Submission {
-        let outdated = outdated(among: own).union(areNew ? own.filter(mayBeStale).map(\.id) : [])
+    ///   - unfamiliar: the ids of those that this installation has not had, whose files may come from a backup.
+    func submission(of own: [RuleObject], on occasion: Occasion, areNew: Bool = false, unfamiliar: Set<String> = [])
+        -> Submission
+    {
+        let stale = own.filter { (areNew || unfamiliar.contains($0.id) && isSuperseded($0)) && mayBeStale($0) }
+        let outdated = outdated(among: own).union(stale.map(\.id))
         let objects = own.filter {
             !conflicts($0, on: occasion) && (occasion == .reloadCommand || !outdated.contains($0.id))
         }
@@ -94,11 +98,20 @@ struct RuleFileComparison {
         return Set(outdated.map(\.id))
     }
 
-    /// Whether it would replace a version that no other member protects, or bring back what this node's name has deleted.
+    /// Whether this version was active earlier. The node's own objects do not count: holding one back would delete it.
+    private func isSuperseded(_ object: RuleObject) -> Bool {
+        cluster.rules.objects[object.id]?.owner != node
+            && cluster.history.contains { $0.objects[object.id]?.object.hash == object.hash }
+    }
+
+    /// Whether it would replace a version that no other member protects, or bring back what was deleted from this node's name or from lost files.
     private func mayBeStale(_ object: RuleObject) -> Bool {
         guard let owner = cluster.rules.objects[object.id]?.owner else {
             return RuleIndex.actsAlone(id: object.id)
-                && cluster.history.contains { $0.bundles[node]?.objects.contains { $0.id == object.id } ?? false }
+                && cluster.history.contains { generation in
+                    generation.objects[object.id].map { OrphanedRules.isOwner($0.owner) } == true
+                        || generation.bundles[node]?.objects.contains { $0.id == object.id } == true
+                }
         }
         return !isActive(object) && (owner == node || RuleOwner.isNode(owner) && !cluster.isMember(owner))
     }

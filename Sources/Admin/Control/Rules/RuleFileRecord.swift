@@ -1,6 +1,7 @@
 import ConfigSchema
 import Glibc
 import Logging
+import Membership
 import Mesh
 import Storage
 import Synchronization
@@ -11,6 +12,8 @@ import Synchronization
 ///     data <identity of the data directory>
 ///     folder <hash of a configured path> <identity of that folder>
 ///     files <hash of a set of rule files>
+///     has <hash of a file's name or an object's id, in the newest set>
+///     had <hash of a file's name or an object's version, which the cluster has accepted>
 final class RuleFileRecord: Sendable {
     private struct Content: Equatable {
         var dataDirectory: String?
@@ -18,10 +21,16 @@ final class RuleFileRecord: Sendable {
         var folders: [String: String] = [:]
         /// The newest last.
         var fileSets: [UInt64] = []
+        /// Empty if the newest set has no objects.
+        var names: Set<UInt64> = []
+        /// The newest last.
+        var accepted: [UInt64] = []
     }
 
     /// More than a rollback can reach. The oldest are forgotten, which only makes the node more careful.
     private static let maxFileSets = 64
+    /// Of the accepted files and versions that the node no longer has.
+    private static let maxEarlier = 4096
 
     private let options: RuleDeployment.Options
     private let files: any FileOperations
@@ -47,17 +56,31 @@ final class RuleFileRecord: Sendable {
     /// Whether the files have changed since this installation first read them.
     var hasSeenChange: Bool { content.withLock { ($0?.fileSets.count ?? 0) > 1 } }
 
-    /// A folder that held rule files is missing, or an empty one is in its place, as at a mount point.
+    /// The ids of the objects that this installation has had neither in that version nor in a file of that name.
+    func unfamiliar(among objects: [RuleObject]) -> Set<String> {
+        let accepted = Set(content.withLock { $0?.accepted ?? [] })
+        return Set(objects.filter { accepted.isDisjoint(with: [Self.mark(file: $0.file), Self.mark($0)]) }.map(\.id))
+    }
+
+    /// A folder that held rule files is missing, or one without any of the known files and objects is in its place, as at
+    /// a mount point.
+    /// - Parameter acceptsOthers: whether any rule file will do.
     /// - Returns: its path.
-    func lostFolder(given sources: [SourceFile]) -> String? {
-        let known = content.withLock { $0?.folders ?? [:] }
-        let replaced = options.paths.first { path in
-            !Self.has(path, anyOf: sources) && known[Self.key(path)].map { $0 != Self.identity(of: path) } == true
+    func lostFolder(given sources: [SourceFile], acceptsOthers: Bool = false) -> String? {
+        let (known, names) = content.withLock { ($0?.folders ?? [:], $0?.names ?? []) }
+        func areKnown(_ sources: [SourceFile]) -> Bool {
+            guard !acceptsOthers, !names.isEmpty else { return !sources.isEmpty }
+            return sources.contains { names.contains(Self.mark(file: $0.name)) }
+                || !names.isDisjoint(with: Self.names(in: sources))
         }
-        guard replaced == nil, sources.isEmpty, !known.isEmpty else { return replaced }
+        let replaced = options.paths.first { path in
+            known[Self.key(path)].map { $0 != Self.identity(of: path) } == true
+                && !areKnown(Self.sources(in: path, among: sources))
+        }
+        guard replaced == nil, !known.isEmpty else { return replaced }
         // The installation may have moved to other paths.
-        return options.paths.compactMap(Self.identity).contains(where: known.values.contains)
-            ? nil : options.paths.first
+        let hasFolder = options.paths.compactMap(Self.identity).contains(where: known.values.contains)
+        return hasFolder || areKnown(sources) ? nil : options.paths.first
     }
 
     /// Records valid files. Call it before they are submitted, since the outcome of that may remain unknown.
@@ -67,20 +90,40 @@ final class RuleFileRecord: Sendable {
     func note(_ sources: [SourceFile], submitted: UInt64? = nil, isOwn: Bool = false) {
         let old = content.withLock { $0 }
         var new = Content(dataDirectory: Self.identity(of: options.sinks.dataDirectory))
-        for path in options.paths where Self.has(path, anyOf: sources) {
+        for path in options.paths where !Self.sources(in: path, among: sources).isEmpty {
             new.folders[Self.key(path)] = Self.identity(of: path)
         }
         if let old {
             // A deployment replaces only the folders. A restore replaces the data directory too.
             let isRestored = old.dataDirectory != new.dataDirectory && old.folders != new.folders
-            if !isRestored, lostFolder(given: sources) == nil { new.fileSets = old.fileSets }
+            if !isRestored, lostFolder(given: sources) == nil {
+                (new.fileSets, new.accepted) = (old.fileSets, old.accepted)
+            }
         } else if let submitted, isOwn, !sources.isEmpty {
             new.fileSets = [submitted]
         }
         let hash = SubmittedRuleFiles.hash(sources)
         new.fileSets = new.fileSets.filter { $0 != hash } + [hash]
         if new.fileSets.count > Self.maxFileSets { new.fileSets.remove(at: new.fileSets[0] == submitted ? 1 : 0) }
-        guard new != old else { return }
+        if let old, old.fileSets.last == hash, !old.names.isEmpty {
+            new.names = old.names
+        } else {
+            new.names = Self.names(in: sources)
+        }
+        store(new)
+    }
+
+    /// Records the outcome of a submission. A file counts once none of its objects is held back.
+    func note(accepted: [RuleObject], heldBack: [RuleObject]) {
+        guard var new = content.withLock({ $0 }) else { return }
+        let whole = Set(accepted.map(\.file)).subtracting(heldBack.map(\.file))
+        let marks = Set(accepted.map { Self.mark($0) } + whole.map { Self.mark(file: $0) })
+        new.accepted = new.accepted.filter { !marks.contains($0) }.suffix(Self.maxEarlier) + marks.sorted()
+        store(new)
+    }
+
+    private func store(_ new: Content) {
+        guard content.withLock({ $0 != new }) else { return }
         content.withLock { $0 = new }
         do throws(StorageError) { try files.replaceFile(Self.path(options), with: Self.encode(new)) } catch {
             logger.warning(
@@ -89,13 +132,27 @@ final class RuleFileRecord: Sendable {
         }
     }
 
+    // MARK: Files and objects
+
+    private static func mark(file path: String) -> UInt64 {
+        metaHash("file \(path.split(separator: "/").last ?? "")".utf8)
+    }
+
+    private static func mark(_ object: RuleObject) -> UInt64 { metaHash("\(object.id) \(object.hash)".utf8) }
+
+    /// Of the objects and the files. Empty if there are no objects.
+    private static func names(in sources: [SourceFile]) -> Set<UInt64> {
+        let ids = SubmittedRuleFiles.index(sources).map { metaHash($0.id.utf8) }
+        return ids.isEmpty ? [] : Set(ids + sources.map { mark(file: $0.name) })
+    }
+
     // MARK: Folders
 
     private static func key(_ path: String) -> String { metaHex(metaHash(path.utf8)) }
 
-    private static func has(_ path: String, anyOf sources: [SourceFile]) -> Bool {
+    private static func sources(in path: String, among sources: [SourceFile]) -> [SourceFile] {
         let folder = path.hasSuffix("/") ? path : path + "/"
-        return sources.contains { $0.name.hasPrefix(folder) }
+        return sources.filter { $0.name.hasPrefix(folder) }
     }
 
     /// The inode and its generation, which tell a folder from a later one at the same path. Device numbers may change at
@@ -121,6 +178,8 @@ final class RuleFileRecord: Sendable {
         var lines = content.dataDirectory.map { ["data \($0)\n"] } ?? []
         lines += content.folders.sorted(by: <).map { "folder \($0.key) \($0.value)\n" }
         lines += content.fileSets.map { "files \(metaHex($0))\n" }
+        lines += content.names.sorted().map { "has \(metaHex($0))\n" }
+        lines += content.accepted.map { "had \(metaHex($0))\n" }
         return Array(lines.joined().utf8)
     }
 
@@ -133,6 +192,8 @@ final class RuleFileRecord: Sendable {
             case ("data", 2): content.dataDirectory = words[1]
             case ("folder", 3): content.folders[words[1]] = words[2]
             case ("files", 2): if let hash = UInt64(words[1], radix: 16) { content.fileSets.append(hash) }
+            case ("has", 2): if let hash = UInt64(words[1], radix: 16) { content.names.insert(hash) }
+            case ("had", 2): if let hash = UInt64(words[1], radix: 16) { content.accepted.append(hash) }
             default: continue
             }
         }

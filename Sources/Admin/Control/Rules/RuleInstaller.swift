@@ -101,6 +101,17 @@ final class RuleInstaller: Sendable {
         return changes
     }
 
+    /// A file that a crash or a full disk has emptied is valid, so this is the only sign of it.
+    /// - Parameter ids: of the objects that ended because this node's files no longer have them.
+    func warn(ofRemoved ids: [String], from sources: [SourceFile]) {
+        let rules = ids.filter { $0.hasPrefix("rule:") }.map { $0.dropFirst(5) }.sorted()
+        guard !rules.isEmpty else { return }
+        var metadata: Logger.Metadata = ["rules.removed": "\(rules.joined(separator: ","))"]
+        let empty = sources.filter(\.bytes.isEmpty).map(\.name)
+        if !empty.isEmpty { metadata["rules.empty_files"] = "\(empty.joined(separator: ","))" }
+        logger.warning("Rules were removed, because the rule files no longer have them.", metadata: metadata)
+    }
+
     /// For committed rules that could not be installed at all; the previous ones stay active.
     func report(_ failure: SinkFailure) {
         var incomplete = state.withLock { $0.incomplete }

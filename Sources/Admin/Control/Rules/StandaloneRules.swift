@@ -56,7 +56,12 @@ final class StandaloneRules: RuleSource {
 
     func load(again: Bool) -> RuleLoadReport {
         var (sources, loaded, report) = installer.compiler.examineFiles(in: store.state)
-        if !report.isRefused, let folder = record.lostFolder(given: sources) {
+        let hadRules = Set(installer.definitions.rules.map { "rule:\($0.id)" })
+        let isStart = installer.generation == 0
+        let stored = isStart ? lastValid.read() : nil
+        // Without the last valid files, a node that refused the others could not start, nor be told to accept them.
+        let acceptsOthers = again || isStart && stored == nil
+        if !report.isRefused, let folder = record.lostFolder(given: sources, acceptsOthers: acceptsOthers) {
             report.problems.append(Self.problem(lostFolder: folder))
             report.isRefused = true
         }
@@ -66,12 +71,15 @@ final class StandaloneRules: RuleSource {
                 report.isActive = true
             } catch { report.sinkFailure = "an action could not be started: \(error.reason)" }
         }
-        if !report.isActive, installer.generation == 0 { installLastValid(after: &report) }
+        if !report.isActive, isStart { installLastValid(stored, after: &report) }
         report.generation = installer.generation
         guard report.isActive else {
             status.fail(report)
             return report
         }
+        installer.warn(
+            ofRemoved: report.changes.removed.map { "rule:\($0)" }.filter(hadRules.contains)
+                + removed(since: stored, in: sources), from: sources)
         record.note(sources)
         lastValid.store(sources)
         status.noteValidFiles()
@@ -79,11 +87,18 @@ final class StandaloneRules: RuleSource {
         return report
     }
 
+    /// The ids of the objects that were removed while the node was stopped.
+    private func removed(since stored: [SourceFile]?, in sources: [SourceFile]) -> [String] {
+        guard let stored, SubmittedRuleFiles.hash(stored) != SubmittedRuleFiles.hash(sources) else { return [] }
+        let active = state.rules.objects
+        return SubmittedRuleFiles.index(stored).map(\.id).filter { active[$0] == nil }
+    }
+
     /// They run whole or not at all: without one of its rules, the node would acknowledge messages and drop their rows.
-    private func installLastValid(after report: inout RuleLoadReport) {
+    private func installLastValid(_ stored: [SourceFile]?, after report: inout RuleLoadReport) {
         let options = installer.compiler.loadOptions(in: store.state)
         // While the files wait for secrets, the stored rules run.
-        for sources in [lastValid.read(), report.awaitsSecrets ? [] : nil].compactMap({ $0 }) {
+        for sources in [stored, report.awaitsSecrets ? [] : nil].compactMap({ $0 }) {
             let loaded = RuleFileLoader.load(sources, options)
             guard !loaded.problems.hasErrors else { continue }
             do throws(SinkFailure) { _ = try install(sources, loaded, filesMayFail: false) } catch {
@@ -95,9 +110,9 @@ final class StandaloneRules: RuleSource {
 
     private static func problem(lostFolder path: String) -> ConfigProblem {
         ConfigProblem(
-            .unreadableFile, "the folder that had the rule files is missing, or an empty one is in its place",
+            .unreadableFile, "the folder that had the rule files is missing, or another one is in its place",
             hint:
-                "mount it, or run sluice rules export --to \(path); to run no rules, put a file with only `version: 1` there",
+                "mount it, or run sluice rules export --to \(path); to replace all rules, put at least one rule file there and run sluice ctl rules reload",
             in: SourceFile(name: path, bytes: []), at: SourcePosition(line: 1, column: 1))
     }
 
