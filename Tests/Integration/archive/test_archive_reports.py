@@ -53,6 +53,7 @@ def test_every_reader_says_that_there_is_no_archive(sluice: Any) -> None:
         ("archive stats --json", 0),
         ("archive stats --require-coverage", 1),
         ("archive replay --to-topic again", 0),
+        ("archive replay --to-topic again --require-coverage", 1),
         ("trace client pump", 4),
     ):
         result = command(broker, *words.split(), check=False)
@@ -65,6 +66,14 @@ def test_every_reader_says_that_there_is_no_archive(sluice: Any) -> None:
     api = broker.api
     for page in (api.post("archive/query", {}), api.post("archive/stats", {}), api.get("clients/pump/timeline")):
         assert [gap["cause"] for gap in page["meta"]["coverage"]] == ["no_archive"]
+
+
+def test_a_replay_can_require_coverage_and_refuses_an_unknown_archive(node: Sluice) -> None:
+    options = ("--to-topic", "again", "--dry-run", "--require-coverage")
+    assert replay(node, *options).returncode == 0
+    assert replay(node, *options, "--since", "1d").returncode == 1
+    result = replay(node, "--to-topic", "again", "--archive", "nope")
+    assert (result.returncode, result.stdout) == (4, "") and "the archives are flow" in result.stderr
 
 
 def test_a_replay_counts_only_what_its_rule_takes(node: Sluice) -> None:

@@ -64,6 +64,19 @@ def test_one_node_runs_from_the_printed_commands(closing):
     hosts = ("127.0.0.1", "localhost", "[::1]")
     assert details["public_urls"] == [f"mqtts://{host}:{site.ports['mqtts']}" for host in hosts]
 
+    # A deny rule works only before the seeded allow rule.
+    deny = '{"permission":"deny","action":"publish","topic":"devices/+/cmd"}'
+    added = site.sluice("sluice", f"ctl acl add all {deny} --json")
+    assert json.loads(added.stdout) == {"result": "ok"}
+    assert "rule 1 for all comes first" in added.stderr and "`acl del all --rule 2`" in added.stderr
+    site.sluice("sluice", "ctl acl del all --rule 2")
+    warned = site.sluice("sluice", f"ctl acl add all --first {deny}").stderr
+    assert "for all" not in warned and "rule 1 for username app comes first" in warned
+    assert device.publish("devices/device-1/cmd", "1", qos=1) == 0x87
+    site.sluice("sluice", "ctl acl del all --rule 1")
+    assert device.publish("devices/device-1/cmd", "1", qos=1) != 0x87
+    assert site.sluice("sluice", 'ctl acl add all {"permission":"deny","topic":"other/#"}').stderr == ""
+
     ports = ("mqtts", "wss", "dashboard")
     certificate = site.served_certificate("mqtts")
     site.run(*commands(site.init("renew"), "reload"))
@@ -219,6 +232,8 @@ def test_a_certificate_that_clients_would_refuse_is_refused(company, arguments, 
         ("--name a.example --data-dir /data/../home", "absolute path"),
         ("--name a.example --data-dir //home/me/data", "sees no home"),
         (f"--name a.example --data-dir /{'a' * 100}", "at most 88 bytes"),
+        ("--name a.example --data-dir /var/", "system folder"),
+        ("--name a.example --data-dir /etc/sluice --no-service", "system folder"),
         ("remove --archive", "--archive does not apply"),
         ("renew --plain-mqtt", "--plain-mqtt does not apply"),
     ],
@@ -256,7 +271,9 @@ def test_a_removed_node_leaves_the_lists_and_its_name_is_not_used_again(tmp_path
     config.write_text(config.read_text() + "# mine\n")
     assert "not among this setup's nodes" in refusal(tmp_path, "remove --replicant 10.0.0.3", 2)
     assert "needs a core node" in refusal(tmp_path, "remove --core 10.0.0.1,10.0.0.2,10.0.0.3", 2)
-    report = json.loads(init(tmp_path, "remove --core 10.0.0.3 --json").stdout)
+    assert "needs a core node" in refusal(tmp_path, "remove --core n1,n2@10.0.0.2,10.0.0.3", 2)
+    report = json.loads(init(tmp_path, "remove --core n3 --json").stdout)
+    assert "rules export --to /etc/sluice/rules" in commands(report, "rules")[0]
     assert "cluster leave --stop" in commands(report, "leave")[0]
     assert not (folder / "n3").exists() and (folder / "previous/1/n3/sluice.yaml").exists()
     assert "10.0.0.3" not in (folder / "nginx/mqtt-nodes.conf").read_text() + config.read_text()
