@@ -71,7 +71,7 @@ def test_every_reader_says_that_there_is_no_archive(sluice: Any) -> None:
 def test_a_replay_can_require_coverage_and_refuses_an_unknown_archive(node: Sluice) -> None:
     options = ("--to-topic", "again", "--dry-run", "--require-coverage")
     assert replay(node, *options).returncode == 0
-    assert replay(node, *options, "--since", "1d").returncode == 1
+    assert command(node, "archive", "replay", "--topic", "$other/#", *options, check=False).returncode == 1
     result = replay(node, "--to-topic", "again", "--archive", "nope")
     assert (result.returncode, result.stdout) == (4, "") and "the archives are flow" in result.stderr
 

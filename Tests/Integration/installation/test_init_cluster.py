@@ -6,6 +6,7 @@ import json
 import shutil
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -185,6 +186,15 @@ def test_three_core_nodes_and_a_replicant_behind_nginx(closing):
     resumed = closing(site.connect("app", "offline", **persistent))
     assert [message.payload for message in resumed.receive(2)] == [b"before", b"after"]
     assert site.wait(site.login)
+
+    # Concurrent edits of one list on several nodes lose no rule.
+    def prepend(number: int) -> None:
+        rule = f'{{"permission":"deny","topic":"locked/{number}"}}'
+        site.sluice(("n2", "n3", "n5")[number % 3], f"ctl acl add username u --first {rule}")
+
+    with ThreadPoolExecutor(12) as pool:
+        list(pool.map(prepend, range(12)))
+    site.wait(lambda: site.sluice("n2", "ctl acl list").stdout.count("locked/") == 12)
 
     # Its replacement has the first access rules in its folder, and applies the cluster's from the first client on.
     site.sluice("n2", "ctl acl del all")

@@ -180,11 +180,13 @@ final class AccessReplica: @unchecked Sendable {
     /// Commits changes on the condition that the table is still as this node has it.
     /// - Returns: the number of changed rows; nil if the caller should try again.
     func propose<Table: AccessTable>(
-        _ table: Table, _ name: MetaTableName, _ changes: [Table.Change], _ store: MetaStore
+        _ table: Table, _ name: MetaTableName, _ changes: @autoclosure () throws(AccessFailure) -> [Table.Change],
+        _ store: MetaStore
     ) throws(AccessFailure) -> Int? {
         follower.refresh()
         guard let version = tables[name]?.version else { return nil }
-        let rows = try table.rows(for: changes)
+        // The changes may derive from the table, so they are made after the refresh.
+        let rows = try table.rows(for: changes())
         do throws(MetaFailure) {
             try store.changeTable(name, rows.map { TableChange(key: $0.key, value: $0.value) }, expected: version)
         } catch {
