@@ -111,7 +111,7 @@ def test_a_node_with_other_access_rules_and_then_another_cookie(cluster, tmp_pat
     found = only(wait_until(n1, lambda report: "access_differs" in codes(report)), "access_differs")
     assert found["nodes"] == [name(n1), name(n2)] and "For authorization.no_match, there" in found["message"]
     (tmp_path / "2.yaml").write_text('rules: [{permission: deny, topics: ["b"]}]\n')
-    wait_until(n1, lambda report: "For authorization.no_match, authorization.sources, there" in describe(report))
+    wait_until(n1, lambda report: "For authorization.no_match, authorization.sources (file), there" in describe(report))
 
     def differing_keys():
         found = [alarm for alarm in n1.ask("alarms activated") if alarm["name"] == "access_rules_differ"]
@@ -120,7 +120,7 @@ def test_a_node_with_other_access_rules_and_then_another_cookie(cluster, tmp_pat
     # The edited file counts for the alarm once it is loaded.
     wait_for(lambda: differing_keys() == ["authorization.no_match"])
     n2.ask("access reload")
-    wait_for(lambda: differing_keys() == ["authorization.no_match", "authorization.sources"])
+    wait_for(lambda: differing_keys() == ["authorization.no_match", "authorization.sources (file)"])
     assert "access_rules_differ" not in codes(examine(n1))
     n2.terminate()
     n2.config.write_text(n2.config.read_text().replace('"allow"', '"deny"'))
