@@ -120,6 +120,24 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     assert (node.data / "secrets.json").stat().st_mode & 0o077 == 0
 
 
+def test_secrets_are_hidden_in_any_mix_of_encodings(sluice, faulty_receiver):
+    def echo(request, _):
+        return 422, {}, json.dumps({"error": json.dumps([request.path, request.json])}).encode()
+
+    values = {"A": "MARKERa b+c", "B": "MARKER密码+x", "C": "MARKER+a/b=&c#d", "D": 'MARKER"x\\c$y'}
+    references = {name: f"${{secret:{name}}}" for name in values}
+    hook = {"url": f"{faulty_receiver(echo).url}/?" + "&".join(map("=".join, references.items())), "body": references}
+    rule = {"sql": 'SELECT payload FROM "t"', "actions": [{"webhook": hook}]}
+    node = serve(sluice, rules={"crm.yaml": json.dumps({"version": 1, "rules": {"crm": rule}})})
+    assert "placeholder" in set_secret(node, "A", "MARKER${x}bcdef", code=1)
+    for key, value in values.items():
+        set_secret(node, key, value)
+    node.api.publish("t", "x", qos=1)
+    wait_for(lambda: node.ctl_json("dlq", "list"))
+    assert "/?A=******&B=******&C=******&D=******" in node.ctl("dlq", "show").stdout
+    assert [text for text in everything_shown(node) if "MARKER" in text] == []
+
+
 def test_the_errors_of_a_server_hide_secrets(sluice, closing):
     server = closing(Redis()).start()
     rules = f"""

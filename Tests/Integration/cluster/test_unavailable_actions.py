@@ -114,6 +114,32 @@ def test_the_messages_of_a_rule_that_a_node_cannot_compile_can_be_replayed(clust
     wait_for(lambda: sorted(numbers(receiver, "/t")) == list(range(100, 110)), 20, lambda: str(numbers(receiver, "/t")))
 
 
+def test_a_node_that_can_run_the_rule_evaluates_the_dead_letters_of_a_leader_that_cannot(cluster, client, faulty_receiver):
+    receiver = faulty_receiver()
+    core = cluster("n1", config={"rules": {"dead_letters": {"max_bytes_per_rule": "64KB"}}})
+    replicant = cluster("n2", role="replicant", env={"OFFSET": "100"})
+    join(replicant, core)
+    wait_for_nodes([core, replicant], 1)
+    text = rules(t={"url": f"{receiver.url}/t"}).replace("payload.n", "payload.n + ${env:OFFSET}")
+    replicant.write_rules("r.yaml", text)
+    wait_for(lambda: "rules_incomplete" in alarms(core), 20)
+    publisher = client(core)
+    publish(publisher, "t", 0)
+    for _ in range(200):
+        publisher.publish("t", b'{"n":-100}', qos=0)
+    publisher.publish("t", b'{"n":10}', qos=1)
+
+    replicant.terminate()
+    refused = core.ctl("dlq", "replay", "--action", "t", check=False)
+    assert refused.returncode == 1 and "neither n1" in refused.stderr and "purge" not in refused.stderr
+    replicant.start()
+    wait_for_nodes([core, replicant], 1)
+    wait_for(lambda: rule_ids(replicant) == ["t"])
+    replicant.ctl("dlq", "replay", "--action", "t")
+    wait_for(lambda: sorted(filter(None, numbers(receiver, "/t"))) == list(range(100, 111)), 20)
+    assert core.ctl("dlq", "list").stdout == "No dead letters.\n"
+
+
 def test_a_test_request_ends_the_old_failures_of_an_idle_action(sluice, client, faulty_receiver):
     receiver = faulty_receiver(lambda request, _: 400)
     node = sluice(rules={"r.yaml": rules(t={"url": f"{receiver.url}/t"})})
