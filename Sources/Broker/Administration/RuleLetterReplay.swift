@@ -5,18 +5,12 @@ package import RowQueue
 /// Evaluates the dead letters of rules again, each for its own rule alone. A dead letter is removed when what the rule has
 /// made of it is committed. It blocks, so it is not for a shard's thread. [ADR-0043]
 package struct RuleLetterReplay {
-    package enum Outcome: Sendable {
-        /// The dead letter can be removed once the rows are committed. The steps are for its message's trace.
-        case replayed(steps: [UInt8])
-        case stays(String)
-    }
-
     /// Returns the outcomes of the first dead letters, or none if the rule's actions had no room in time.
-    package typealias Evaluator = ([DeadLetter]) throws(SinkFailure) -> [Outcome]
+    package typealias Evaluator = ([DeadLetter]) throws(SinkFailure) -> [LetterOutcome]
 
     private enum Step: Sendable {
         /// For the first dead letters.
-        case committed([Outcome])
+        case committed([LetterOutcome])
         case postponed
         case unknown
     }
@@ -117,7 +111,7 @@ package struct RuleLetterReplay {
 
     /// The ``Evaluator`` for another node's dead letters.
     package static func evaluate(_ letters: [DeadLetter], of id: String, node: BrokerNode, sinks: SinkRuntime)
-        throws(SinkFailure) -> [Outcome]
+        throws(SinkFailure) -> [LetterOutcome]
     {
         guard let rule = runningRule(id, node) else {
             throw SinkFailure("the rule \(id) is no longer running; replay again")
@@ -128,7 +122,7 @@ package struct RuleLetterReplay {
     private static func run(
         _ letters: [DeadLetter], through rule: InstalledRule, _ node: BrokerNode, _ sinks: SinkRuntime
     )
-        throws(SinkFailure) -> [Outcome]
+        throws(SinkFailure) -> [LetterOutcome]
     {
         let clock = sinks.queues.runtime
         let deadline = clock.now + Self.maxWait
@@ -161,7 +155,7 @@ package struct RuleLetterReplay {
         var room = rule.workers.map(\.roomForReplay).min() ?? .max
         guard room > 0, rule.state?.refusesMessages != true else { return finish(.postponed) }
         shard.pipeline.publishEvents()
-        var outcomes: [Outcome] = []
+        var outcomes: [LetterOutcome] = []
         var derived = PublishPipeline.Outcome()
         for letter in letters where room > 0 {
             var outcome = stage.replayer.replay(letter, through: rule)

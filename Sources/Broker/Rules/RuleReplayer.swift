@@ -7,8 +7,6 @@ import Windows
 /// Gives archived messages and rules' dead letters to rules, and a replay's results to actions. Subscribers do not see the
 /// messages. Confined to its shard.
 final class RuleReplayer {
-    typealias Outcome = RuleLetterReplay.Outcome
-
     private let sets: ShardRules
     private let window: EvaluationWindow
     private let evaluator: RuleEvaluator
@@ -119,7 +117,7 @@ final class RuleReplayer {
     // MARK: Dead letters
 
     /// Evaluates a dead letter of the rule again. If one action had failed, only that action gets rows.
-    func replay(_ letter: DeadLetter, through rule: InstalledRule) -> Outcome {
+    func replay(_ letter: DeadLetter, through rule: InstalledRule) -> LetterOutcome {
         window.evaluateBacklog()
         let arena = Arena(chunkSize: 2048)
         arena.admit(inputBytes: letter.frame.count)
@@ -133,7 +131,7 @@ final class RuleReplayer {
             let steps = writer.tracer.recordReplay(for: frame.trace?.archives ?? 0) {
                 problem = replay(event, through: rule)
             }
-            return problem.map(Outcome.stays) ?? .replayed(steps: steps)
+            return problem.map(LetterOutcome.stays) ?? .replayed(steps: steps)
         }
     }
 

@@ -11,7 +11,7 @@ struct LetterEvaluation {
         var frames: [String]
     }
 
-    /// A ``RuleLetterReplay/Outcome``.
+    /// A ``LetterOutcome``.
     private struct Answer: ControlMessage {
         /// For the trace, in Base64.
         var steps = ""
@@ -69,7 +69,7 @@ struct LetterEvaluation {
             }
             do throws(ControlError) {
                 return try plane.run(Self.evaluate, request, as: caller, on: node).map {
-                    $0.reason.map(RuleLetterReplay.Outcome.stays)
+                    $0.reason.map(LetterOutcome.stays)
                         ?? .replayed(steps: Base64.decode($0.steps.utf8) ?? [])
                 }
             } catch {
