@@ -114,7 +114,7 @@ def test_the_messages_of_a_rule_that_a_node_cannot_compile_can_be_replayed(clust
     wait_for(lambda: sorted(numbers(receiver, "/t")) == list(range(100, 110)), 20, lambda: str(numbers(receiver, "/t")))
 
 
-def test_another_node_evaluates_dead_letters_if_the_leader_cannot(cluster, client, faulty_receiver):
+def test_another_node_evaluates_dead_letters_if_their_holder_cannot(cluster, client, faulty_receiver):
     receiver = faulty_receiver()
     core = cluster("n1", config={"rules": {"dead_letters": {"max_bytes_per_rule": "64KB"}}})
     replicant = cluster("n2", role="replicant", env={"OFFSET": "100"})
@@ -135,7 +135,7 @@ def test_another_node_evaluates_dead_letters_if_the_leader_cannot(cluster, clien
     replicant.start()
     wait_for_nodes([core, replicant], 1)
     wait_for(lambda: rule_ids(replicant) == ["t"])
-    replicant.ctl("dlq", "replay", "--action", "t")
+    core.ctl("dlq", "replay", "--action", "t")
     wait_for(lambda: sorted(filter(None, numbers(receiver, "/t"))) == list(range(100, 111)), 20)
     assert core.ctl("dlq", "list").stdout == "No dead letters.\n"
 
