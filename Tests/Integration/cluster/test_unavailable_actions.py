@@ -107,7 +107,8 @@ def test_the_messages_of_a_rule_that_a_node_cannot_compile_can_be_replayed(clust
     first.write_rules("r.yaml", rules(t={"url": f"{receiver.url}/t"}).replace("payload.n", "payload.n + ${env:OFFSET}"))
     wait_for(lambda: "rules_incomplete" in alarms(second), 20)
     publish(client(second), "t", 0)
-    assert "rule_unavailable" in second.ctl("dlq", "list").stdout
+    listed = second.ctl("dlq", "list").stdout
+    assert "rule_unavailable" in listed and "OFFSET is not set" in listed
     restart(second, OFFSET="100")
     wait_for_nodes([first, second], 2)
     second.ctl("dlq", "replay", "--action", "t")

@@ -365,8 +365,9 @@ package struct RuleFileLoader {
             elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
+        // A missing value comes before the syntax error that its gap causes.
         let errors =
-            (reader.context.problems + rule.problems).filter { $0.severity == .error }
+            (rule.problems + reader.context.problems).filter { $0.severity == .error }
             + dependencies.errors(of: .init(rule, definition?.compiled))
         if let definition, errors.isEmpty {
             result.definition.add(definition)
