@@ -18,7 +18,7 @@ from support.websocket import WebSocketClient
 pytestmark = pytest.mark.skipif(not PROGRAM or not STREAM.exists(), reason="nginx-light or libnginx-mod-stream is not installed")
 GUIDE = ROOT / "docs/guide/nginx.md"
 STREAM_BLOCK, LOCATION_BLOCK = re.findall(r"```nginx\n(.*?)```", GUIDE.read_text(), re.S)
-[NODE] = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.S)
+NODE, _PUBLIC_ADDRESSES = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(), re.S)
 
 
 def stream(ports: list[int]) -> str:
