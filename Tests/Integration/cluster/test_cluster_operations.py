@@ -674,7 +674,7 @@ def test_the_cluster_to_play_with_starts(tmp_path):
 
 
 def test_a_node_that_left_starts_under_the_name_of_another_one(cluster):
-    """It has taken that one's rules along; what its own files say counts under the name from now on."""
+    """It has taken that one's rules along. They stay, since it never had their files, and its own files count too."""
     first = cluster("n1", rules={"a.yaml": republish_rule("a", "a", "x")})
     second = cluster("n2", rules={"b.yaml": republish_rule("b", "b", "x")})
     join(second, first)
@@ -685,8 +685,11 @@ def test_a_node_that_left_starts_under_the_name_of_another_one(cluster):
     first.config.write_text(first.config.read_text().replace("n1@127.0.0.1", "n2@127.0.0.1"))
     for _ in range(2):
         first.start()
-        wait_for(lambda: rule_ids(first) == ["a"], 10, lambda: f"its rules: {rule_ids(first)}")
+        wait_for(lambda: rule_ids(first) == ["a", "b"], 10, lambda: f"its rules: {rule_ids(first)}")
         first.terminate()
+    first.write_rules("a.yaml", republish_rule("c", "c", "x"))
+    first.start()
+    wait_for(lambda: rule_ids(first) == ["b", "c"], 10, lambda: f"its rules: {rule_ids(first)}")
 
 
 def test_who_has_refused_a_node_that_is_in_no_cluster_with_it_is_no_problem(cluster):
