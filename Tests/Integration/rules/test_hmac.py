@@ -78,5 +78,7 @@ def test_the_key_signs_and_is_shown_nowhere(sluice, client, faulty_receiver, tmp
     }
     assert "hmac_sha256('${env:KEY}', payload) = clientid" in shown["coverage"], shown["coverage"]
     assert [place for place, text in shown.items() if "the-key-of" in str(text).lower()] == []
-    files = [file for file in broker.data.rglob("*") if file.is_file()]
-    assert [file for file in files if b"the-key-of" in file.read_bytes().lower()] == []
+    files = {file: file.read_bytes() for file in broker.data.rglob("*") if file.is_file()}
+    # The copy of the rule file has its text, with the key of its inline test.
+    files[broker.data / "last-rules"] = files[broker.data / "last-rules"].replace(rules.encode(), b"")
+    assert [file for file, content in files.items() if b"the-key-of" in content.lower()] == []
