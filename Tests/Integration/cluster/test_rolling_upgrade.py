@@ -307,14 +307,26 @@ def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_r
         assert numbers == sorted(numbers), topic
 
 
-def test_a_core_returns_to_the_previous_release(site, faulty_receiver):
+def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faulty_receiver):
+    """Afterwards that release must not start: it would send references to secrets as text."""
     core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:
         for node in site.nodes:
-            upgrade(node)
-            wait_until_ready(site)
+            if node is not site.cores[2]:
+                upgrade(node)
+                wait_until_ready(site)
         core.terminate()
         use_previous(core).start(60)
+        wait_until_ready(site)
+        load.wait_for_progress()
+        for node in (core, site.cores[2]):
+            upgrade(node)
+            wait_until_ready(site)
+        wait_for(lambda: status(core)["feature_level"] == 9, what="the new level")
+        core.terminate()
+        with pytest.raises(AssertionError, match="the broker ended with 1"):
+            use_previous(core).start(60)
+        use_current(core).start(60)
         wait_until_ready(site)
         load.wait_for_progress()
 
