@@ -25,7 +25,7 @@ enum Configuration {
 
     /// The same for a command that talks to a node. The installed service comes before a file in this folder whose node
     /// is not running, such as the sample of an unpacked tarball.
-    /// - Parameter isCautious: for a command that must not reach the service by accident. It passes over the file in this
+    /// - Parameter isCautious: for a command that must not reach the service by accident. It skips the file in this
     ///   folder only if that has never had a node.
     /// - Returns: also the error for a change, which the user may have meant for a node that has run in this folder.
     static func locateNode(_ file: String?, isCautious: Bool = false) -> (file: String?, refusal: ControlError?) {

@@ -1,4 +1,4 @@
-"""The alarms about access rules judge the cluster as a whole, by the rules that are in force."""
+"""The alarms about access rules judge the cluster as a whole, by the active rules."""
 
 from support import doctor
 from support.access import BUILT_IN
@@ -46,7 +46,7 @@ def test_nodes_compare_the_loaded_content_with_its_defaults(cluster, tmp_path):
     wait_for(lambda: differing_keys(n1) == ["authentication (password_based:file)", LIST])
     assert LIST in doctor.only(doctor.examine(n1), "access_differs")["message"]
 
-    # n1 still has the typo on disk, and the same rule in force.
+    # n1 still has the typo on disk, and the same active rule.
     (tmp_path / "n2.csv").write_text(USERS)
     assert reload(n2, "n2.acl", "rules:\n  - {topic: a, who: all, action: all, permission: deny}  # ticket 12\n")
     wait_for(lambda: not differing_keys(n1))

@@ -29,10 +29,10 @@ package struct ComparedEntry: Sendable {
         loadedHash = { link.contentHash }
     }
 
-    /// With the content that is in force.
+    /// With the active content.
     package var text: String { text(content: loadedHash()) }
 
-    /// With the content that a reload would leave in force.
+    /// With the content that a reload would leave active.
     package func text(readFile: (String) -> [UInt8]?) -> String {
         text(content: loadedHash().map { options?.contentHash(readFile: readFile) ?? $0 })
     }
