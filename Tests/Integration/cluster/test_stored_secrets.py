@@ -6,9 +6,7 @@ import shutil
 from support.api import serve
 from support.broker import run_sluice
 from support.cluster import KEEPING, alarms, join, name, rule_ids, status, wait_for_nodes
-from support.processes import PASSWORD
-from support.redis_server import Redis
-from support.stored_secrets import set_secret
+from support.stored_secrets import everything_shown, set_secret
 from support.waiting import wait_for
 
 OLD, NEW = "MARKERold0123456789", "MARKERnew0123456789"
@@ -35,20 +33,6 @@ rules:
 
 def delivered(receiver):
     return {(request.json["payload"], request.headers["Authorization"]) for request in receiver.accepted}
-
-
-def everything_shown(node):
-    """All that an administrator can read of the rules, their actions and their failures."""
-    commands = ["secrets list", "rules list", "rules show crm", "rules history", "actions list", "actions show crm",
-                "actions deliveries crm", "actions test crm", "dlq list", "dlq show", "alarms list", "audit", "status"]
-    results = [node.ctl(*command.split(), "--json", check=False) for command in commands]
-    assert [result.args for result in results if result.returncode == 2] == []
-    texts = [result.stdout + result.stderr for result in results]
-    texts += [json.dumps(node.api.get(path)) for path in ("secrets", "rules", "actions", "webhooks", "overview")]
-    bundle = node.folder / "bundle.json"
-    bundle.unlink(missing_ok=True)
-    run_sluice("doctor", "--config", str(node.config), "--bundle", str(bundle), check=False, env=node.environment)
-    return [*texts, bundle.read_text(), node.output]
 
 
 def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_receiver):
@@ -135,27 +119,6 @@ def test_secrets_are_hidden_in_any_mix_of_encodings(sluice, faulty_receiver):
     node.api.publish("t", "x", qos=1)
     wait_for(lambda: node.ctl_json("dlq", "list"))
     assert "/?A=******&B=******&C=******&D=******" in node.ctl("dlq", "show").stdout
-    assert [text for text in everything_shown(node) if "MARKER" in text] == []
-
-
-def test_the_errors_of_a_server_hide_secrets(sluice, closing):
-    server = closing(Redis()).start()
-    rules = f"""
-version: 1
-rules:
-  crm:
-    sql: SELECT payload FROM "t"
-    actions:
-      - redis:
-          server: 127.0.0.1:{server.port}
-          password: "${{secret:PASSWORD}}"
-          command_template: [EVAL, "return redis.error_reply('ERR no ' .. ARGV[1])", 0, "${{secret:TOKEN}}"]
-"""
-    node = serve(sluice, config=KEEPING, rules={"crm.yaml": rules})
-    set_secret(node, "PASSWORD", PASSWORD)
-    set_secret(node, "TOKEN", OLD)
-    node.api.publish("t", "x", qos=1)
-    wait_for(lambda: "ERR no" in node.ctl("actions", "deliveries", "crm", "--json").stdout)
     assert [text for text in everything_shown(node) if "MARKER" in text] == []
 
 

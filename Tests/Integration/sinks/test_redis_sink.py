@@ -7,11 +7,12 @@ import pytest
 
 from support.api import MASK, serve
 from support.broker import free_port, merge, run_sluice, to_yaml
-from support.cluster import alarms
+from support.cluster import KEEPING, alarms
 from support.processes import PASSWORD
 from support.redis_proxy import RedisProxy
 from support.redis_server import Redis
 from support.servers import FAST, full_batches, letters, wait_for_alarm, wait_for_counters
+from support.stored_secrets import everything_shown, set_secret
 from support.waiting import wait_for
 
 APPEND = ["RPUSH", "list", "${payload}"]
@@ -428,3 +429,24 @@ def test_an_inline_test_compares_the_command(tmp_path):
 
     assert run(21).returncode == 0
     assert re.search("command.*22", run(22).stdout)
+
+
+def test_the_errors_of_the_server_hide_secrets(sluice, closing):
+    server = closing(Redis()).start()
+    rules = f"""
+version: 1
+rules:
+  crm:
+    sql: SELECT payload FROM "t"
+    actions:
+      - redis:
+          server: 127.0.0.1:{server.port}
+          password: "${{secret:PASSWORD}}"
+          command_template: [EVAL, "return redis.error_reply('ERR no ' .. ARGV[1])", 0, "${{secret:TOKEN}}"]
+"""
+    node = serve(sluice, config=KEEPING, rules={"crm.yaml": rules})
+    set_secret(node, "PASSWORD", PASSWORD)
+    set_secret(node, "TOKEN", "MARKER0123456789")
+    node.api.publish("t", "x", qos=1)
+    wait_for(lambda: "ERR no" in node.ctl("actions", "deliveries", "crm", "--json").stdout)
+    assert [text for text in everything_shown(node) if "MARKER" in text] == []
