@@ -109,7 +109,10 @@ class SimulatedClient {
     var mayConnect: Bool { true }
     /// The kernel accepts the connections of a frozen process.
     var connectsToFrozenNodes: Bool { false }
+    /// Otherwise it has no keep alive, and stays connected to a frozen node.
+    var noticesSilence: Bool { true }
     var will: WillMessage? { nil }
+    var username: String? { nil }
 
     /// - Parameter isPresent: the broker had the session.
     func connected(isPresent: Bool) {}
@@ -160,7 +163,7 @@ class SimulatedClient {
         guard let link else { return }
         read(link.transport.written)
         guard self.link != nil else { return }
-        if link.node.isRunning { aliveAt = world.now }
+        if link.node.isRunning || !noticesSilence { aliveAt = world.now }
         let isTimedOut =
             world.now - aliveAt > Self.silenceTimeout || !isConnected && world.now - link.openedAt > Self.connectTimeout
         guard link.node.broker === link.broker, !link.transport.isClosed, !isTimedOut else {
@@ -207,6 +210,7 @@ class SimulatedClient {
         var packet = ConnectPacket(version: .v5, clientID: id, cleanStart: expiry == 0 || needsCleanStart, keepAlive: 0)
         packet.properties.sessionExpiryInterval = expiry
         packet.will = will
+        packet.username = username
         send(.connect(packet))
     }
 

@@ -14,6 +14,9 @@ final class MemoryDisk {
     var stalls = 0
     /// Syncs block while this is above zero, and writes go on into the cache.
     var syncStalls = 0
+    /// Milliseconds that each sync of a Raft log takes. The other files' writers share a task with the shards, and
+    /// would block them.
+    var syncLatency: Int64 = 0
     /// The disk has lost data that the node's durability setting does not protect.
     var hasDamage = false
 

@@ -10,6 +10,7 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
     private let disk: MemoryDisk
     private let pause: ((Int64) -> Void)?
     private var descriptors: [Int32: MemoryFile] = [:]
+    private var raftDescriptors: Set<Int32> = []
     private var lastDescriptor: Int32 = 0
 
     /// - Parameter pause: suspends the caller for that many milliseconds. Without it, no call blocks.
@@ -60,11 +61,15 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
         lastDescriptor += 1
         let descriptor = lastDescriptor
         descriptors[descriptor] = disk.names.files[path]
+        if path.split(separator: "/").contains("raft") { raftDescriptors.insert(descriptor) }
         if flags & O_TRUNC != 0 { _ = truncate(descriptor, to: 0) }
         return descriptor
     }
 
-    func close(_ descriptor: Int32) { descriptors[descriptor] = nil }
+    func close(_ descriptor: Int32) {
+        descriptors[descriptor] = nil
+        raftDescriptors.remove(descriptor)
+    }
 
     /// Writes as much as there is room for.
     func write(_ descriptor: Int32, _ vectors: UnsafePointer<iovec>, count: Int, at offset: Int) -> Int {
@@ -97,6 +102,7 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
     func size(_ descriptor: Int32) -> Int { withFile(descriptor, \.size) }
 
     func sync(_ descriptor: Int32) -> Int {
+        if disk.syncLatency > 0, raftDescriptors.contains(descriptor) { pause?(disk.syncLatency) }
         while disk.syncStalls > 0, !isDead, let pause { pause(1) }
         return changeFile(descriptor) { file in
             file.sync()

@@ -40,7 +40,9 @@ final class SimulatedSink: Sink {
         let frames = (0..<batch.count).map { batch[$0] }
         let latency: Int64 = world.draw(5...30)
         var verdict = Verdict.delivered
-        if world.scriptedRows != nil {
+        if world.scriptedRows != nil, world.rows.isUnavailable {
+            verdict = .retryable(reason: "unavailable")
+        } else if world.scriptedRows != nil {
             world.scriptedRows? += frames.map { ($0.id.text, String(decoding: $0.body, as: UTF8.self)) }
         } else if receiver == StateAudit.receiver {
             frames.forEach(world.state.receive)

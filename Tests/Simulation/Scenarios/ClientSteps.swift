@@ -3,11 +3,13 @@ import MQTTCodec
 
 /// A scenario's steps for MQTT 5 clients, with QoS 1. The result is ``ScriptedClient/record(since:)``, with `error` if refused.
 ///
-///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain]
-///                                     a session with an expiry is resumed; the will's payload is the id
+///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain] [user=NAME] [no-keepalive]
+///                                     a session with an expiry is resumed; the will's payload is the id. With a keep
+///                                     alive, the client leaves a frozen node after 4 s
 ///     begin-connect ID a [OPTION…]    the same without waiting for CONNACK
-///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
+///     subscribe ID FILTER [QOS] | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
 ///     publish ID TOPIC PAYLOAD S      with a message expiry interval
+///     post ID TOPIC PAYLOAD QOS       publishes without waiting; `acknowledged` lists the accepted payloads
 ///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
 ///     send ID TOPIC PAYLOAD | resend ID TOPIC PAYLOAD
 ///                                     at QoS 2, with one packet identifier, and without waiting; PUBCOMP becomes `answer`
@@ -37,8 +39,8 @@ final class ClientSteps {
             if !client.isConnected { error = "refused" }
         case ("begin-connect", 2...):
             _ = try connect(words[0], to: world.node(labelled: words[1]), options: words.dropFirst(2))
-        case ("subscribe", 2):
-            try client(words[0]).subscribe(to: words[1])
+        case ("subscribe", 2...3):
+            try client(words[0]).subscribe(toFilter: words[1], qos: qos(words.count == 3 ? words[2] : "1"))
             error = try client(words[0]).refusal
         case ("ask", 2): try client(words[0]).beginSubscribing(to: words[1])
         case ("publish", 3), ("retain", 3):
@@ -48,12 +50,11 @@ final class ClientSteps {
             let expiry = try UInt32(clamping: world.number(words[3]))
             try client(words[0]).publish(words[2], to: words[1], isRetained: false, expiry: expiry)
             error = try client(words[0]).refusal
+        case ("post", 4): try client(words[0]).beginPublishing(words[2], to: words[1], qos: qos(words[3]))
         case ("send", 3), ("resend", 3):
             try client(words[0]).beginFlow(words[2], to: words[1], isDuplicate: verb == "resend")
         case ("announce", 3):
-            let packet = PublishPacket(
-                topic: words[1], payload: Array(words[2].utf8), qos: .atMostOnce, isRetained: true)
-            try client(words[0]).send(.publish(packet))
+            try client(words[0]).beginPublishing(words[2], to: words[1], qos: .atMostOnce, isRetained: true)
         case ("disconnect", 1):
             let client = try client(words[0])
             client.send(.disconnect(DisconnectPacket()))
@@ -76,23 +77,32 @@ final class ClientSteps {
         return client
     }
 
+    private func qos(_ word: String) throws(Violation) -> QoS {
+        guard let qos = UInt8(word).flatMap({ QoS(rawValue: $0) }) else {
+            throw world.scriptError("\(word) is not a QoS")
+        }
+        return qos
+    }
+
     private func connect(_ id: String, to node: SimulatedNode, options: ArraySlice<String>) throws(Violation)
         -> ScriptedClient
     {
-        var (expiry, will) = (UInt32(0), WillMessage?.none)
+        var parsed = ScriptedClient.Options()
         for option in options {
             let parts = option.split(separator: "=").map(String.init)
             switch (parts.first, parts.last.flatMap { UInt32($0) }) {
-            case ("expiry", let seconds?): expiry = seconds
-            case ("retain", nil) where will != nil: will?.retain = true
+            case ("expiry", let seconds?): parsed.expiry = seconds
+            case ("user", _) where parts.count == 2: parsed.username = parts[1]
+            case ("no-keepalive", nil): parsed.noticesSilence = false
+            case ("retain", nil) where parsed.will != nil: parsed.will?.retain = true
             case ("will", nil) where parts.count == 2:
-                will = WillMessage(topic: parts[1], payload: Array(id.utf8), qos: .atLeastOnce)
-            case ("delay", let seconds?) where will != nil: will?.properties.willDelayInterval = seconds
+                parsed.will = WillMessage(topic: parts[1], payload: Array(id.utf8), qos: .atLeastOnce)
+            case ("delay", let seconds?) where parsed.will != nil: parsed.will?.properties.willDelayInterval = seconds
             default: throw world.scriptError("there is no option \(option)")
             }
         }
         node.isBalanced = true
-        let client = ScriptedClient(id, expiry: expiry, will: will, on: node)
+        let client = ScriptedClient(id, parsed, on: node)
         clients[id] = client
         return client
     }

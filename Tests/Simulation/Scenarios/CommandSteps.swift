@@ -12,6 +12,12 @@ import JSONTree
 ///                                     threshold changes the fingerprints of both
 ///     received                        has the webhooks' bodies as `requests`, and one for each delivery id as `deliveries`.
 ///                                     `alert.KEY` and `total.KEY` list a key's `firing`, `resolved` or reason, and its sums
+///     rule a NAME SQL…                applies a rule whose webhook gets its rows
+///     rows NAME                       has the rows of that rule, one for each delivery id
+///     presence a [POLICY]             applies such a rule for the connection events, with this `buffer.replicate`
+///     events                          has each client's ``ConnectionEvent/word``s as `deliveries.ID`, and with the repeated
+///                                     delivery ids as `requests.ID`
+///     receiver down|up                whether the webhooks' requests fail and are retried
 ///     join b a | leave b              begins the command on b; the script goes on meanwhile
 ///     remove c by a                   the same for `force-leave`
 ///     said b done|refused             how the last command that was begun on the node must have ended
@@ -33,6 +39,14 @@ final class CommandSteps {
         case ("webhooks", 2): return try applyWebhooks(policy: words[1], on: node(0))
         case ("threshold", 2): return try applyKeyedRules(threshold: world.number(words[1]), on: node(0))
         case ("received", 0): return received
+        case ("rule", 3...):
+            return try apply(words[1], sql: words.dropFirst(2).joined(separator: " "), policy: "auto", on: node(0))
+        case ("rows", 1): return .array(Self.rows(of: words[0], in: deliveries).map { JSONValue($0) ?? .null })
+        case ("presence", 1...2):
+            let policy = words.count == 2 ? words[1] : "auto"
+            return try apply("presence", sql: ConnectionEvent.sql, policy: policy, on: node(0))
+        case ("events", 0): return ["deliveries": Self.events(in: deliveries), "requests": Self.events(in: requests)]
+        case ("receiver", 1) where ["down", "up"].contains(words[0]): world.rows.isUnavailable = words[0] == "down"
         case ("join", 2): try begin(ClusterOperations.join, .init(node: node(1).name), on: node(0))
         case ("leave", 1): try begin(ClusterOperations.leave, .init(), on: node(0))
         case ("remove", 3): try begin(ClusterOperations.forceLeave, .init(node: node(0).name), on: node(2))
@@ -59,8 +73,25 @@ final class CommandSteps {
     private static func webhook(_ body: String, policy: String, order: String) -> String {
         """
         {webhook: {url: 'http://receiver0.test/', headers: {content-type: text/plain, x-version: '0'}, \
-        body: '\(body)', buffer: {replicate: \(policy)}, order: \(order)}}
+        body: '\(body)', buffer: {replicate: \(policy)}, order: \(order), \
+        retry: {initial: 100ms, max: 1s}, circuit_breaker: {open_for: 1s}}}
         """
+    }
+
+    private func apply(_ rule: String, sql: String, policy: String, on node: SimulatedNode) throws(Violation)
+        -> JSONValue
+    {
+        world.scriptedRows = world.scriptedRows ?? []
+        let text = """
+            version: 1
+            rules:
+              \(rule):
+                sql: >-
+                  \(sql)
+                actions: [\(Self.webhook(rule + " ${.}", policy: policy, order: "client"))]
+
+            """
+        return try apply(file: rule, text, on: node)
     }
 
     private func applyWebhooks(policy: String, on node: SimulatedNode) throws(Violation) -> JSONValue {
@@ -103,17 +134,31 @@ final class CommandSteps {
         return try apply(file: "keyed", text, on: node)
     }
 
-    private var received: JSONValue {
-        let rows = world.scriptedRows ?? []
+    /// The bodies that the webhooks have got.
+    private var requests: [String] { (world.scriptedRows ?? []).map(\.body) }
+
+    /// The first body of each delivery id.
+    private var deliveries: [String] {
         var ids: Set<String> = []
-        let deliveries = rows.filter { ids.insert($0.id).inserted }.map(\.body)
+        return (world.scriptedRows ?? []).filter { ids.insert($0.id).inserted }.map(\.body)
+    }
+
+    private static func rows(of rule: String, in bodies: [String]) -> [[UInt8]] {
+        bodies.filter { $0.hasPrefix(rule + " ") }.map { Array($0.utf8.dropFirst(rule.utf8.count + 1)) }
+    }
+
+    private static func events(in bodies: [String]) -> JSONValue {
+        ConnectionEvent.byClient(rows(of: "presence", in: bodies).compactMap { ConnectionEvent(json: $0) })
+    }
+
+    private var received: JSONValue {
         func byKey(_ rule: String) -> JSONValue {
             let bodies = deliveries.map { $0.split(separator: ":").filter { $0 != "undefined" }.map(String.init) }
             let groups = Dictionary(grouping: bodies.filter { $0.count > 2 && $0[0] == rule }) { $0[1] }
             return .object(groups.mapValues { .array($0.map { .string($0[$0.count - 1]) }) })
         }
         return [
-            "requests": .array(rows.map { .string($0.body) }), "deliveries": .array(deliveries.map(JSONValue.string)),
+            "requests": .array(requests.map(JSONValue.string)), "deliveries": .array(deliveries.map(JSONValue.string)),
             "alert": byKey("alert"), "total": byKey("total"),
         ]
     }

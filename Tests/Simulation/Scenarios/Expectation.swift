@@ -2,8 +2,9 @@ import JSONTree
 
 /// A condition on a step's result: `PATH OPERATOR TEXT`.
 ///
-/// A path is `.` for the whole result, or keys with dots between them. In an array, `*` takes all items, and `KEY=VALUE` the
-/// first that has this member. A value is compared as words: the items of an array, `null`, or `absent` if there is none.
+/// A path is `.` for the whole result, or keys with dots between them. In an array, `*` takes all items, `last` the last,
+/// `count` their number, and `KEY=VALUE` the first that has this member. A value is compared as words: the items of an
+/// array, `null`, or `absent` if there is none.
 ///
 ///     running_nodes = sluice@a sluice@b       these words; `~` takes them in any order
 ///     error has cluster join                  contains the text; `lacks` is the opposite
@@ -49,6 +50,8 @@ struct Expectation {
         let rest = keys.dropFirst()
         guard let items = value.items else { return select(rest, in: value[String(key)]) }
         if key == "*" { return .array(items.map { select(rest, in: $0) ?? "absent" }) }
+        if key == "last" { return select(rest, in: items.last) }
+        if key == "count" { return select(rest, in: .integer(items.count)) }
         let parts = key.split(separator: "=").map(String.init)
         return select(rest, in: items.first { parts.count == 2 && words($0[parts[0]]) == [parts[1]] })
     }

@@ -21,8 +21,12 @@ import Mesh
 ///     clock a 300000                  sets by how many milliseconds the machine's wall clock is wrong
 ///     recover a [live]                `cluster recover --keep`
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
+///     cut-from a b                    drops only those from a to b
+///     reset a b                       resets the connections between two nodes
+///     latency 200                     delays all packets by that much more
 ///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
 ///     disk a stalled|full|unreadable|ok
+///     disk a slow 700                 each sync of a Raft log takes that long, until `ok`
 ///     shard a stalled|ok              its last shard runs neither timers nor tasks
 struct MachineSteps {
     let world: World
@@ -75,6 +79,11 @@ struct MachineSteps {
         case ("recover", 2) where words[1] == "live":
             return try recover(world.node(labelled: words[0]), mayBeAlive: true)
         case ("cut", 2): try world.network.cut(world.node(labelled: words[0]).host, world.node(labelled: words[1]).host)
+        case ("cut-from", 2):
+            try world.network.cut(from: world.node(labelled: words[0]).host, to: world.node(labelled: words[1]).host)
+        case ("reset", 2):
+            try world.network.reset(world.node(labelled: words[0]).host, world.node(labelled: words[1]).host)
+        case ("latency", 1): try world.network.extraDelay = world.number(words[0])
         case ("port", 2) where ["closed", "open"].contains(words[1]):
             let host = try world.node(labelled: words[0]).host
             world.network.setInboundClosed(host, words[1] == "closed")
@@ -86,6 +95,9 @@ struct MachineSteps {
             disk.stalls = words[1] == "stalled" ? 1 : 0
             disk.room = words[1] == "full" ? 0 : nil
             disk.failsReads = words[1] == "unreadable"
+            disk.syncLatency = 0
+        case ("disk", 3) where words[1] == "slow":
+            try world.node(labelled: words[0]).disk.syncLatency = Int64(world.number(words[2]))
         case ("shard", 2) where ["stalled", "ok"].contains(words[1]):
             let stalled: Set<Int> = words[1] == "stalled" ? [SimulatedNode.shards - 1] : []
             try world.node(labelled: words[0]).broker?.suspendedShards = stalled
