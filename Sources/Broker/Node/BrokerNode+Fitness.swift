@@ -10,6 +10,7 @@ extension BrokerNode {
         var reading = BrokerReading()
         reading.wal = persistence.store?.log
         reading.clockSkewMilliseconds = clock.skewMilliseconds
+        reading.hasClients = connectedClients > 0
         reading.shardProgress = shards.map { UInt64($0.counters.progress.current) }
         sessionLog?.addFacts(to: &reading)
         return reading

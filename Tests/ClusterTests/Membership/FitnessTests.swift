@@ -14,6 +14,9 @@ private struct Fleet: Sendable {
             node.sessions.applied = role == .core ? 20 : nil
             node.sessions.isLeader = name == "a"
             node.meta.isLeader = name == "b"
+            node.seniority = Seniority()
+            node.seniority?.readyAt = 0
+            node.seniority?.firstClientAt = 500
             facts[name] = node
         }
     }
@@ -31,6 +34,16 @@ private struct Fleet: Sendable {
     mutating func cut(_ one: String, from others: String) {
         change(one) { $0.unlinked.formUnion(others.map(String.init)) }
         change(others) { $0.unlinked.insert(one) }
+    }
+
+    /// Nodes join or restart, and get clients at once. They never reach the `old` one.
+    mutating func add(_ newcomers: String, cutFrom old: String, at time: Int64 = 60_000) {
+        cut(old, from: newcomers)
+        change(newcomers) { node in
+            node.seniority?.readyAt = time
+            node.seniority?.firstClientAt = time
+            node.seniority?.neverLinked = [old]
+        }
     }
 
     /// The nodes for which a permission is denied, as one word.
@@ -113,6 +126,35 @@ private struct Fleet: Sendable {
             fleet.cut("r", from: "s")
             fleet.change("r") { $0.disk = .init(.full) }
         },
+        Case("a newcomer, although it is a core", ["c", "c", "c"]) { $0.add("c", cutFrom: "r") },
+        Case("a newcomer, although it leads", ["a", "a", "a"]) { $0.add("a", cutFrom: "r") },
+        Case("several newcomers", ["bcs", "bcs", "bcs"]) { $0.add("bcs", cutFrom: "r") },
+        Case("nodes that started together are not newcomers", ["r", "r", "r"]) { $0.add("cs", cutFrom: "r", at: 400) },
+        Case("not the newcomers if no core would be left", ["r", "r", "r"]) { $0.add("abc", cutFrom: "r") },
+        Case("not the newcomers if the last core has no majority", ["a", "a", "a"]) { $0.add("bc", cutFrom: "a") },
+        Case("not the newcomer if the old node steps back anyway", ["r", "r", "r"]) { fleet in
+            fleet.add("c", cutFrom: "r")
+            fleet.cut("r", from: "a")
+        },
+        Case("not the newcomer if the old node has stepped back", ["r", "r", "r"]) { fleet in
+            fleet.add("s", cutFrom: "r")
+            fleet.change("r") { $0.verdict.suspended = [.serve, .lead, .lease] }
+        },
+        Case("no newcomers beside version 0.4", ["r", "r", "r"]) { fleet in
+            fleet.add("c", cutFrom: "r")
+            fleet.change("s") { $0.seniority = nil }
+        },
+        Case("a later node that has had both the link and clients", ["r", "r", "r"]) { fleet in
+            fleet.add("c", cutFrom: "r")
+            fleet.change("c") { $0.seniority?.neverLinked = [] }
+        },
+        Case("a later node that has had the link, but no clients", ["c", "c", "c"]) { fleet in
+            fleet.add("c", cutFrom: "r")
+            fleet.change("c") { node in
+                node.seniority?.neverLinked = []
+                node.seniority?.firstClientAt = nil
+            }
+        },
         Case("a Raft stream that carries messages", nobody) { fleet in
             fleet.change("a") { $0.sessions.sendsTo = ["c"] }
             fleet.change("c") { $0.sessions.hears = ["a"] }
@@ -181,11 +223,13 @@ private struct Fleet: Sendable {
         facts.silent = ["s"]
         facts.verdict.faults = [Fault(.diskStalled, "the WAL")]
         facts.verdict.suspended = [.lead, .lease]
+        facts.seniority?.neverLinked = ["r"]
         let bytes = facts.encoded
         #expect(try NodeFacts(decoding: bytes + [1, 2]) == facts)
-        for count in 0..<bytes.count {
-            #expect(throws: MetaFormatError.self) { try NodeFacts(decoding: Array(bytes[..<count])) }
-        }
+        // Only the part that version 0.4 sends can be read alone.
+        let prefixes = (0..<bytes.count).compactMap { try? NodeFacts(decoding: Array(bytes[..<$0])) }
+        facts.seniority = nil
+        #expect(prefixes == [facts])
     }
 
     @Test(

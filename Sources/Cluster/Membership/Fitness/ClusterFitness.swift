@@ -33,7 +33,9 @@ package struct ClusterFitness: Sendable, Equatable {
         for node in facts { faults[node.name] = Self.faults(of: node, members: members, timeouts) }
         // Being cut off is a result of broken links, so it does not decide which end steps back.
         let faulty = faults.filter { $0.value.contains { $0.kind != .cutOff && $0.kind.duties.contains(.serve) } }
-        for (name, peers) in BrokenLinks(among: facts.filter(\.isMember), faulty: Set(faulty.keys)).losers {
+        let cores = Set(members.filter { $0.value == .core }.keys)
+        let links = BrokenLinks(among: facts.filter(\.isMember), cores: cores, faulty: Set(faulty.keys))
+        for (name, peers) in links.losers {
             faults[name]?.append(Fault(.unlinked, peers.joined(separator: ", ")))
         }
         let fit = facts.filter { $0.isMember && faults[$0.name] == [] && $0.verdict == FitnessVerdict() }

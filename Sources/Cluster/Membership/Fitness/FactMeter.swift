@@ -1,3 +1,4 @@
+import Buffers
 package import Consensus
 import Mesh
 package import Storage
@@ -9,6 +10,7 @@ package struct BrokerReading {
     package var isOpen = false
     package var service = NodeFacts.Service.refusing
     package var clockSkewMilliseconds: Int64?
+    package var hasClients = false
     /// For each shard, a counter that rises at least twice a second while the shard runs.
     package var shardProgress: [UInt64] = []
     package var wal: SegmentLog?
@@ -34,6 +36,7 @@ struct FactMeter {
     private var meta = ProgressMeter()
     private var sessions = ProgressMeter()
     private var shards = ThreadMeter()
+    private var seniority = SeniorityMeter()
     private var wal = ProgressMeter()
     private var sessionStore = ProgressMeter()
 
@@ -66,6 +69,8 @@ struct FactMeter {
         facts.clockSkewMilliseconds = broker.clockSkewMilliseconds
         facts.leader = leader
         facts.unlinked = Set(state.members.values.filter { alive[$0.name] != $0.id }.map(\.name))
+        facts.seniority = seniority.update(
+            facts, id: current.identity.id, hasClients: broker.hasClients, wall: context.runtime.read().wall)
         facts.disk = measureDisk(broker, metaStatus, sessionStatus, now: now)
         shards.update(counters: broker.shardProgress, now: now)
         facts.hasStalledShard = shards.stuckMilliseconds >= context.options.timeouts.shardStall

@@ -25,6 +25,9 @@ extension NodeFacts {
             writer.text(fault.detail)
         }
         writer.byte(verdict.suspended.rawValue)
+        // The facts of version 0.4 end here.
+        writer.flag(seniority != nil)
+        seniority?.write(to: &writer)
         return writer.bytes
     }
 
@@ -50,6 +53,8 @@ extension NodeFacts {
         }
         verdict.faults = faults.compactMap { fault in Fault.Kind(rawValue: fault.kind).map { Fault($0, fault.detail) } }
         verdict.suspended = Duties(rawValue: try reader.byte())
+        guard reader.remaining > 0 else { return }
+        if try reader.flag() { seniority = try Seniority(&reader) }
     }
 
     private static let maxDetailBytes = 65_536
@@ -75,6 +80,21 @@ extension NodeFacts.Log {
         isLeader = try reader.flag()
         sendsTo = try reader.names()
         hears = try reader.names()
+    }
+}
+
+extension Seniority {
+    fileprivate func write(to writer: inout MetaWriter) {
+        writer.optional(readyAt.map(UInt64.init(bitPattern:)))
+        writer.optional(firstClientAt.map(UInt64.init(bitPattern:)))
+        writer.names(neverLinked)
+    }
+
+    fileprivate init(_ reader: inout MetaReader) throws(MetaFormatError) {
+        self.init()
+        readyAt = try reader.optional().map(Int64.init(bitPattern:))
+        firstClientAt = try reader.optional().map(Int64.init(bitPattern:))
+        neverLinked = try reader.names()
     }
 }
 
