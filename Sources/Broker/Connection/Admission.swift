@@ -183,7 +183,8 @@ final class Admission {
         sessions.clientLeft(session)
         rules.forgetProcess(of: session.clientID)
         // A ban would punish the client for the outage.
-        if reason != Authorizer.failureReason { review.detectFlapping(session.clientID) }
+        guard reason != Authorizer.failureReason, reason != PublishHandler.refusalReason else { return }
+        review.detectFlapping(session.clientID)
     }
 
     /// Raises the events of a connection that has ended, here or with another node.

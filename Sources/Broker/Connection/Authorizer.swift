@@ -180,17 +180,19 @@ final class Authorizer {
     }
 
     /// An MQTT 3 acknowledgement cannot refuse. It ends a denied message, but one without a decision has to be sent again, so
-    /// the connection is closed instead. [MQTT3-3.3.5-2] [MQTT3-4.8.0-2]
+    /// the connection is closed instead. So is one that has to announce itself again. [MQTT3-3.3.5-2] [MQTT3-4.8.0-2]
     private func refuse(_ packet: PublishView, _ refusal: Refusal, isFailure: Bool, _ connection: Connection)
         throws(ProtocolViolation)
     {
         context.counters.publishesDenied.add(1)
-        if isFailure, !connection.isV5, packet.qos != .atMostOnce {
-            connection.close(reason: Self.failureReason, code: nil)
+        let reason = "Authorization is unavailable. Try again later."
+        if isFailure, !connection.isV5 && packet.qos != .atMostOnce || connection.mayAnnounce(with: packet) {
+            if connection.isV5 { connection.writer.answer(packet, .notAuthorized, because: reason) }
+            connection.close(reason: Self.failureReason, code: .serverBusy)
         } else if disconnectsOnDenial {
             throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "Not authorized to publish.")
         } else if isFailure, connection.isV5 {
-            connection.writer.answer(packet, .notAuthorized, because: "Authorization is unavailable. Try again later.")
+            connection.writer.answer(packet, .notAuthorized, because: reason)
         } else {
             connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
             guard context.now >= nextDropLine, !isFailure, !connection.isV5 || packet.qos == .atMostOnce else { return }

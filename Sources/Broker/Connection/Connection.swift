@@ -143,6 +143,15 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         }
     }
 
+    /// Whether the message may announce that the client is online: it is on the will's topic, or it is retained and either the
+    /// client has a will or it is the first. A client sends that once per connection, so the node cannot refuse it for reasons of
+    /// its own and keep the connection. [ADR-0036]
+    /// - Parameter isCounted: the connection's traffic includes the message.
+    func mayAnnounce(with packet: PublishView, isCounted: Bool = false) -> Bool {
+        if let will = terms.connect?.will { return packet.isRetained || will.topic.utf8.elementsEqual(packet.topic) }
+        return packet.isRetained && reader.traffic.messageCount == (isCounted ? 1 : 0)
+    }
+
     @inline(__always)
     var parsesPackets: Bool { state.readsPackets && !pauseReasons.containsAny(of: .stopsParsing) }
 

@@ -5,6 +5,9 @@ import Topics
 /// Handles a client's PUBLISH: validates and authorizes it, passes it to the pipeline, and acknowledges it. Confined to
 /// its shard.
 final class PublishHandler {
+    /// The `reason` of `client.disconnected` after a message that could not be stored.
+    static let refusalReason = "quota_exceeded"
+
     private let context: ShardContext
     private let congestion: Congestion
     private let routes: RouteResolver
@@ -229,7 +232,7 @@ final class PublishHandler {
             wouldBeRefused(packet, on: dueAt == nil ? route.takeUnretainedValue() : nil, session)
         {
             payloads.noteRefused(message, on: route.takeUnretainedValue())
-            return refuseUnstored(packet, session, connection)
+            return refuseUnstored(packet, isCounted: false, session, connection)
         }
         connection.reader.countMessage(qos: packet.qos.rawValue)
         context.counters.countReceived(qos: packet.qos.rawValue)
@@ -340,7 +343,7 @@ final class PublishHandler {
             message.properties = properties.bytes
         }
         guard let effect = topics.delay(message, until: dueAt) else {
-            if packet.qos != .atMostOnce { refuseUnstored(packet, session, connection) }
+            if packet.qos != .atMostOnce { refuseUnstored(packet, isCounted: true, session, connection) }
             return
         }
         publication.storage.formUnion(effect)
@@ -415,7 +418,7 @@ final class PublishHandler {
         if inboundFlows?.finishPublish(packet, publication.storage, of: session, writer: connection.writer) ?? true {
             return true
         }
-        refuseUnstored(packet, session, connection)
+        refuseUnstored(packet, isCounted: true, session, connection)
         return false
     }
 
@@ -450,12 +453,14 @@ final class PublishHandler {
         return true
     }
 
-    /// MQTT 5 gets 0x97. An MQTT 3 acknowledgement cannot refuse, so the connection is closed. [MQTT3-4.8.0-2]
+    /// MQTT 5 gets 0x97. An MQTT 3 acknowledgement cannot refuse, so the connection is closed, as is one that has to
+    /// announce itself again. [MQTT3-4.8.0-2]
     @inline(never)
-    private func refuseUnstored(_ packet: PublishView, _ session: Session, _ connection: Connection) {
+    private func refuseUnstored(_ packet: PublishView, isCounted: Bool, _ session: Session, _ connection: Connection) {
         if packet.qos == .exactlyOnce { endFlow(of: packet, session) }
-        guard connection.isV5 else { return connection.close(reason: "quota_exceeded", code: nil) }
-        connection.writer.answer(packet, .quotaExceeded)
+        if connection.isV5 { connection.writer.answer(packet, .quotaExceeded) }
+        guard !connection.isV5 || connection.mayAnnounce(with: packet, isCounted: isCounted) else { return }
+        connection.close(reason: Self.refusalReason, code: .quotaExceeded)
     }
 
     private func endFlow(of packet: PublishView, _ session: Session) {

@@ -5,6 +5,8 @@ package struct ConnectionTraffic: Sendable {
     /// By QoS.
     package internal(set) var messages = InlineArray<3, Int>(repeating: 0)
 
+    var messageCount: Int { messages[0] + messages[1] + messages[2] }
+
     @inline(__always)
     mutating func countMessage(qos: UInt8) { messages[Int(qos)] &+= 1 }
 }

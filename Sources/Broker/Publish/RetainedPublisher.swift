@@ -98,8 +98,8 @@ final class RetainedPublisher {
         let outcome = store.store(message, wall: context.wall) { stamp in
             effect = recorder?.save(retained: message, stamp: stamp) ?? []
             guard effect.contains(.refused) else { return true }
-            guard writer?.isWill == true else { return false }
-            // No client sends a will again. It is retained in memory, and the message that it replaces leaves the disk.
+            guard let writer, writer.isWill || message.traits.qos == 0 else { return false }
+            // Its client cannot be told to send it again. It is retained in memory, and the previous message leaves the disk.
             effect.formUnion(recorder?.deleteRetained(message.view.topic, stamp: nil, existed: true) ?? [])
             return true
         }
