@@ -31,7 +31,8 @@ import Testing
         let epoch = session.epoch
         try nodes.send(nodes.publish("t1"))
         try importSession(owner: 1, connectedAt: 100)
-        #expect(nodes.events == [.revoked(epoch: epoch, from: 1), .granted(to: 1)])
+        // The first does not name the client, so the holder reports no takeover.
+        #expect(nodes.events == [.revoked(epoch: epoch, from: 1), .revoked(epoch: epoch, from: 1), .granted(to: 1)])
         try importSession(owner: 1, connectedAt: 100)
         #expect(try nodes.bodies() == ["t1", "u1"])
         #expect(session.image.subscriptions.count == 2 && session.image.record == [2])

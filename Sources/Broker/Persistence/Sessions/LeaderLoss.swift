@@ -7,7 +7,7 @@ import Replication
 /// queue messages for them and let them expire, so persistent subscribers have to connect elsewhere in time. If the quorum
 /// was lost, they could not, and their expiry intervals begin when the leader is back.
 final class LeaderLoss {
-    private static let reason = "server_unavailable"
+    static let reason = "server_unavailable"
     /// Timer ticks for which an unfit node waits to be fenced, so that other nodes publish its clients' wills.
     private static let fenceTicks = 1
 

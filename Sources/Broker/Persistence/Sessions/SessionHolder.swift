@@ -207,14 +207,13 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private func granted(epoch: UInt64, _ image: SessionImage, beside session: Session) {
         if let held = HeldSession.of(session) {
             guard held.epoch < epoch else { return }
-            abandon(session)
+            abandon(session, isTakeover: false)
             return granted(epoch: epoch, image)
         }
         // It was opened with Clean Start, without the log, which may know of another user or a later connection.
         let isOtherUser = image.status.owner.map { $0 != session.owner.map { Array($0.utf8) } } ?? false
         if isOtherUser || image.status.isPersistent && image.status.connectedAt > session.connectedAt {
-            session.will = nil
-            shard.sessions.closeForTakeover(session, isDiscarded: true)
+            requests.close(unregistered: session, isOtherUser ? .otherUser : .stale)
             if !session.isTerminated { drop(session) }
             return granted(epoch: epoch, image)
         }
@@ -222,8 +221,10 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             delete(epoch: epoch, reason: .cleanStart, sentBelow: 0)
             return requests.resume(session.clientID)
         }
-        _ = hold(session, epoch: epoch)
+        let held = hold(session, epoch: epoch)
+        held.isRegistering = true
         save(session)
+        shard.commits?.whenCommitted { _ in held.isRegistering = false }
         if reportedLost.remove(ObjectIdentifier(session)) != nil, let connection = session.connection as? Connection {
             shard.handlers.admission.reportConnected(connection, session)
         }
@@ -283,6 +284,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Another node has a connection of the client. The leader repeats this until the session is handed over.
     func wanted(epoch: UInt64, client: Bytes, by holder: Holder, isCleanStart: Bool) {
         guard let session = sessions[epoch], shard.sessions.isSettled(session) else { return }
+        // The other connection may be the earlier one, which the log cannot tell yet.
+        guard HeldSession.of(session)?.isRegistering != true else { return }
         shard.sessions.closeForTakeover(session, isDiscarded: isCleanStart)
         if isCleanStart { shard.sessions.terminate(session, reason: .cleanStart) }
         guard !session.isTerminated else {
@@ -303,12 +306,13 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.flushBroadcasts(of: owner) }
     }
 
-    /// - Parameter client: unless it is empty, the machine remembers the loss until it hears from this node.
+    /// - Parameter client: unless it is empty, another connection has taken the session, and the machine remembers the loss
+    ///   until it hears from this node.
     func revoked(epoch: UInt64, client: Bytes) {
         postponed.remove(epoch)
         unverified.remove(epoch: epoch)
         node.delayed.removeUngranted(of: epoch)
-        if let session = sessions[epoch] { abandon(session) }
+        if let session = sessions[epoch] { abandon(session, isTakeover: !client.isEmpty) }
         guard !client.isEmpty else { return }
         requests.noteGrant(of: String(decoding: client, as: UTF8.self))
         writer.append(.forget(epoch: epoch))
@@ -321,7 +325,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         for session in Array(sessions.values) {
             // A client with a will has to connect again, so that it can say that it is online.
             guard !session.isPersistent, session.will == nil, session.connection != nil else {
-                abandon(session)
+                abandon(session, isTakeover: false)
                 continue
             }
             _ = release(session)
@@ -331,15 +335,16 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     /// Closes the connection without events, will or acknowledgements: the session's new holder speaks for it.
-    private func abandon(_ session: Session) {
+    /// - Parameter isTakeover: another connection is known to have the session. A client that is told so may not reconnect.
+    private func abandon(_ session: Session, isTakeover: Bool) {
         _ = release(session)
         (session.will, session.isAbandoned) = (nil, true)
         if let client = session.writer, client.isHeld || client.heldCount > 0 {
             client.abandonOutput()
+        } else if isTakeover {
+            session.connection?.close(reason: "takenover", code: .sessionTakenOver)
         } else {
-            let isLeaving = node.isUnfit || writer.client.state.contains(.cutOff)
-            let code: ReasonCode = isLeaving ? .useAnotherServer : .sessionTakenOver
-            session.connection?.close(reason: "takenover", code: code)
+            session.connection?.close(reason: LeaderLoss.reason, code: .useAnotherServer)
         }
         drop(session)
     }

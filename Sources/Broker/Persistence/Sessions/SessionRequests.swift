@@ -121,7 +121,7 @@ final class SessionRequests: SessionGranting {
             advance(request, key)
         case .otherUser, .stale:
             requests[key] = nil
-            guard let (client, packet) = request.waiting.first else { return closeUnregistered(clientID) }
+            guard let (client, packet) = request.waiting.first else { return closeUnregistered(clientID, refusal) }
             if refusal == .otherUser { client.refuseSession(packet) } else { client.dropAsStale(packet) }
             for (client, packet) in request.waiting.dropFirst() { shard.opener.open(for: client, packet: packet) }
         }
@@ -132,13 +132,19 @@ final class SessionRequests: SessionGranting {
         for request in requests.values where request.nextAttempt == nil { request.nextAttempt = context.now }
     }
 
-    private func closeUnregistered(_ clientID: String) {
+    /// Closes a connection that was accepted without the log, which knows of another user or a later connection. Its will
+    /// would speak for that client.
+    func close(unregistered session: Session, _ refusal: Attach.Refusal) {
+        session.will = nil
+        guard refusal == .otherUser else { return shard.sessions.closeForTakeover(session, isDiscarded: true) }
+        session.connection?.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
+    }
+
+    private func closeUnregistered(_ clientID: String, _ refusal: Attach.Refusal) {
         guard let session = registry.find(clientID)?.session, shard.sessions.isSettled(session),
             session.registration == nil
         else { return }
-        // The client is online elsewhere.
-        session.will = nil
-        shard.sessions.closeForTakeover(session, isDiscarded: true)
+        close(unregistered: session, refusal)
     }
 
     private func schedulePoll() {

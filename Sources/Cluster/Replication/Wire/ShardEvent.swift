@@ -5,7 +5,7 @@ package import Sessions
 package enum ShardEvent {
     case granted(epoch: UInt64, SessionImage)
     case grantedDelayed(Bytes)
-    /// Another node has the session. `client` is empty if the leader does not know it.
+    /// The epoch has ended. `client` is empty unless another connection is known to have taken the session.
     case revoked(epoch: UInt64, client: Bytes)
     /// Another node asks for the session.
     case wanted(epoch: UInt64, client: Bytes, by: Holder, isCleanStart: Bool)

@@ -69,6 +69,8 @@ struct SessionImports {
         session.origin = origin
         try table.makePersistent(session)
         try addLists(of: image, to: session)
+        // An event without the client comes first, since no connection takes the session over.
+        state.observer?.revoked(epoch: session.epoch, client: [], from: session.holder)
         table.revoke(session)
         try table.grant(session, to: session.holder)
         change(source) { ($0.session, $0.keepsPositions) = (session.id, false) }

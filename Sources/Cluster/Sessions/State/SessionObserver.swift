@@ -9,7 +9,7 @@ package protocol SessionObserver: AnyObject {
     /// The session has a new epoch, and perhaps a new holder.
     func granted(_ session: SessionState)
     func granted(delayed key: [UInt8], _ delayed: DelayedState)
-    /// - Parameter client: empty if it is not known.
+    /// - Parameter client: empty unless another connection is known to have taken the session.
     func revoked(epoch: UInt64, client: [UInt8], from holder: Holder)
     func refused(_ attach: Attach, of run: UInt64, _ refusal: Attach.Refusal, session: SessionState)
     /// The holder has reported another connection, or none.
