@@ -26,6 +26,7 @@ struct StatusCommand: NodeCommand {
                     "The last rule files were \(status.rulesPartial ? "applied only in part" : "refused, the previous ones are active"): \(failure)\n"
             }
             if !status.ready { text += "It is not ready for clients: \(status.problems.joined(separator: "; "))\n" }
+            if let next = status.next { text += "Next: \(next)\n" }
             if !status.alarms.isEmpty {
                 let names = Terminal.isForPeople() ? status.alarms.map(Text.alarmName) : status.alarms
                 text += "Active alarms: \(names.joined(separator: ", ")). For details: sluice ctl alarms activated\n"

@@ -32,6 +32,7 @@ struct ClusterLeave {
         let wasDrained = evacuation.status.order.map { $0.keeps == nil } ?? false
         // Disabling discovery would let a pending node serve.
         let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
+        let keepsClients = isImmediate && !stops && !evacuation.closesListeners
         var notes: [String] = []
         var hasCopiedArchives = false
         defer { plane.history.endHandover() }
@@ -48,6 +49,8 @@ struct ClusterLeave {
             } else if !discards {
                 try DataHandover(plane: plane, cluster: cluster).checkNothingIsUnrouted()
             }
+            // Also before the removal, so that a node that crashes after it does not serve alone.
+            if isMember { evacuation.markLeft(keepsClients: keepsClients) }
             try cluster.leave(abandons: isImmediate, discards: discards)
         } catch {
             // It may have left earlier, or through a concurrent `--now`.
@@ -57,13 +60,12 @@ struct ClusterLeave {
             throw ClusterOperations.failed(Self.failure, error)
         }
         // Its clients would reach nobody on other nodes.
-        if stops || evacuation.closesListeners {
-            evacuation.leftWithListenersClosed()
-            plane.listenerGate.update(plane)
-        } else {
+        evacuation.markLeft(keepsClients: keepsClients)
+        plane.listenerGate.update(plane)
+        if keepsClients, case let count = plane.node.connectedClients, count > 0 {
             notes.append(
-                "warning: it still accepts clients, which cannot reach clients on other nodes; a load balancer without health checks,"
-                    + " such as nginx, keeps sending them: stop it, or set cluster.close_listeners")
+                "warning: \(count.counting("client stays", "clients stay")) connected, and cannot reach clients on other nodes"
+            )
         }
         plane.access.awaitContribution()
         try evacuation.end(hasLeft: true)

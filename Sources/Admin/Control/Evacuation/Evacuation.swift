@@ -26,8 +26,10 @@ package final class Evacuation: Sendable {
         var nextSinkCheck: Int64 = 0
         /// The node has left its cluster: load balancers should avoid it.
         var hasLeft = false
-        /// It keeps its listeners closed for that, also after a restart.
+        /// It keeps its listeners closed for that, also after a restart. A node that has left under version 0.4 may not.
         var hasLeftClosed = false
+        /// Its connected clients stay nevertheless.
+        var keepsClients = false
         /// A `cluster leave` is in progress.
         var isLeaving = false
     }
@@ -45,6 +47,8 @@ package final class Evacuation: Sendable {
     private let file: EvacuationFile
     /// Exists while ``State/hasLeftClosed``.
     private let leftMarker: String
+    /// Exists once the node was told to serve alone after it had left.
+    private let aloneMarker: String
     /// `cluster.close_listeners`.
     let alwaysClosesListeners: Bool
     let logger: Logger
@@ -67,7 +71,9 @@ package final class Evacuation: Sendable {
         self.logger = logger
         alwaysClosesListeners = closesListeners
         leftMarker = dataDirectory + "/left"
+        aloneMarker = dataDirectory + "/alone"
         let isMarked = node.files.exists(leftMarker)
+        let hasLeft = hasLeft && !node.files.exists(aloneMarker)
         state.withLock { state in
             state.hasLeft = hasLeft || isMarked
             state.hasLeftClosed = isMarked
@@ -163,6 +169,11 @@ package final class Evacuation: Sendable {
     @discardableResult
     package func end(hasLeft: Bool = false) throws(ControlError) -> Bool {
         do { try file.remove() } catch { throw ControlError(.failed, "cannot remove \(file.path): \(error)") }
+        if !hasLeft, status.hasLeft {
+            do { try node.files.replaceFile(aloneMarker, with: []) } catch {
+                throw ControlError(.failed, "cannot write \(aloneMarker): \(error)")
+            }
+        }
         if !hasLeft { try removeLeftMarker() }
         let was = state.withLock { state in
             defer {
@@ -175,7 +186,7 @@ package final class Evacuation: Sendable {
             }
             return state.order != nil || state.hasLeft
         }
-        if was { logger.notice("The node accepts clients.") }
+        if was, !hasLeft { logger.notice("The node accepts clients.") }
         return was
     }
 
@@ -189,11 +200,12 @@ package final class Evacuation: Sendable {
 
     func endLeaving() { state.withLock { $0.isLeaving = false } }
 
-    /// The node has left its cluster, and keeps its listeners closed until it joins one or is undrained.
-    func leftWithListenersClosed() {
+    /// While the node is outside its cluster, it keeps its listeners closed until it joins one or is undrained.
+    func markLeft(keepsClients: Bool) {
         state.withLock { state in
             state.hasLeft = true
             state.hasLeftClosed = true
+            state.keepsClients = keepsClients
         }
         do { try node.files.replaceFile(leftMarker, with: []) } catch {
             logger.error(
@@ -207,6 +219,19 @@ package final class Evacuation: Sendable {
         state.withLock { $0.hasLeft = false }
         try removeLeftMarker()
     }
+
+    /// Notices that discovery has found a cluster again, or that a leave has failed. Call it periodically.
+    func checkMembership() {
+        guard state.withLock({ $0.hasLeftClosed && !$0.isLeaving }), let cluster, cluster.hasOthers,
+            cluster.identity.joining.isEmpty
+        else { return }
+        do throws(ControlError) { try joined() } catch {
+            logger.error("Cannot record that the node is in a cluster.", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Whether the clients of a node that has left stay connected.
+    var keepsClients: Bool { state.withLock { $0.keepsClients } }
 
     private func removeLeftMarker() throws(ControlError) {
         guard state.withLock({ exchange(&$0.hasLeftClosed, with: false) }) else { return }

@@ -3,9 +3,9 @@ import Buffers
 import Logging
 import Synchronization
 
-/// With `cluster.close_listeners`, keeps the listeners closed and the clients away while the node is outside its cluster.
-/// A load balancer without health checks notices only refused connections. An excluded node always sends its clients away.
-/// Thread-safe.
+/// Keeps the listeners closed and the clients away after a leave, and with `cluster.close_listeners` whenever the node is
+/// outside its cluster. A load balancer without health checks notices only refused connections. An excluded node always sends
+/// its clients away. Thread-safe.
 final class ListenerGate: Sendable {
     /// Milliseconds.
     private static let interval = 100
@@ -41,17 +41,18 @@ final class ListenerGate: Sendable {
     }
 
     private func apply(_ plane: ControlPlane) {
+        plane.evacuation.checkMembership()
         let reason =
             plane.evacuation.closesListeners ? plane.readiness.conditions.first(where: \.isOutsideCluster) : nil
         let isExcluded = plane.node.conditions.state == .excluded
         if isClosed.exchange(reason != nil, ordering: .relaxed) != (reason != nil) {
             plane.node.setListening(reason == nil, for: .outsideCluster)
             plane.logger.notice(
-                reason == nil ? "The node is in a cluster; its listeners are open." : "The listeners are closed.",
+                reason == nil ? "The listeners are open." : "The listeners are closed.",
                 metadata: reason.map { ["node.state": "\($0.rawValue)"] })
         }
         // A node that is cut off or unfit disconnects its clients itself, without their wills.
-        let mustRedirect = isExcluded || reason != nil && reason != .cutOff && reason != .unfit
+        let mustRedirect = isExcluded || reason == .discovering || reason == .left && !plane.evacuation.keepsClients
         guard mustRedirect, plane.node.connectedClients > 0 else { return }
         plane.node.redirectClients(atMost: .max, Redirection(to: nil))
     }

@@ -106,7 +106,7 @@ extension ClusterSummary {
                 relabelled: Int(clamping: all.relabelled), refused: Int(clamping: all.refused))
         }
         let advice =
-            Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane)
+            Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane) ?? Self.adviceAfterLeaving(plane)
             ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member))
         self.init(
             runningNodes: isKnown ? status.nodes.filter(\.isAlive).map(\.member.name) : [plane.node.name],
@@ -206,6 +206,15 @@ extension ClusterSummary {
         return Advice(
             cause: "The node accepts no clients until it is in a cluster. Discovery: \(discovery.lastResult)",
             next: "start the other cores; to found the cluster with fewer, set cluster.expected_cores")
+    }
+
+    static func adviceAfterLeaving(_ plane: ControlPlane) -> Advice? {
+        guard plane.evacuation.status.hasLeft else { return nil }
+        let rejoin = plane.discovery?.isEnabled == false ? "sluice ctl cluster discovery enable, or \(join)" : join
+        return Advice(
+            cause:
+                "The node has left its cluster\(plane.evacuation.closesListeners ? ", and accepts no clients" : "").",
+            next: "to return: \(rejoin); to serve alone: sluice ctl node undrain")
     }
 
     private static func adviceWithoutState(_ member: ClusterNode) -> Advice {

@@ -24,6 +24,8 @@ package enum NodeOperations {
         package var state: String
         /// Why it is not ready.
         package var problems: [String]
+        /// The operator's choices for a node that has left its cluster.
+        package var next: String?
         package var alarms: [String]
         package var uptimeMs: Int
         package var rulesGeneration: Int
@@ -110,7 +112,7 @@ package enum NodeOperations {
         return Status(
             node: node.name, version: node.version, status: "running", ready: readiness.isReady,
             state: readiness.state.rawValue,
-            problems: readiness.problems,
+            problems: readiness.problems, next: ClusterSummary.adviceAfterLeaving(plane)?.next,
             alarms: node.alarms.activated.map(\.name), uptimeMs: Int(node.uptimeMilliseconds),
             rulesGeneration: rules.generation, rulesLastFailure: rules.lastFailure, rulesPartial: rules.isPartial)
     }

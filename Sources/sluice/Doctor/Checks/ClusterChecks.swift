@@ -132,7 +132,7 @@ enum ClusterChecks {
             let own =
                 switch state {
                 case .draining: "When its maintenance is over, run on that node: sluice ctl node undrain"
-                case .left: "Stop it, or run on that node: sluice ctl cluster join NODE"
+                case .left: advice ?? "Stop it, or run on that node: sluice ctl cluster join NODE"
                 case .invalidRules: "Correct its rule files: sluice rules check FOLDER"
                 case .diskFailed: "Check its disk and its log output, and then restart it."
                 default: advice ?? "Run on that node: \(status)"
