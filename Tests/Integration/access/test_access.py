@@ -640,6 +640,9 @@ def test_a_failure_of_the_http_authorizer_denies_once_and_is_forgotten(sluice, c
         "type": "http", "url": http_service.url + "/", "request_timeout": "1s", "body": {"topic": "${topic}"}}]}})
     c = client(broker, version=5)
     assert c.publish(topic, qos=1) == 0x87
+    device = client(broker, version=5, will=Will(topic + "/state", b"Offline", retain=True))
+    device.send(device.publish_packet(topic + "/state", b"Online", retain=True))
+    assert device.wait_closed()[0] == 0x89, "it has to announce itself again"
     answers[0] = 204
     assert c.publish(topic, qos=1) == 0x10
 

@@ -267,6 +267,7 @@ def test_a_node_that_leaves_keeps_the_users_and_goes_its_own_way(cluster):
     second.ctl("cluster", "leave")
     second.ctl("users", "add", "bob", "b0b")
     assert user_ids(second) == ["ann", "bob"] and user_ids(first) == ["ann"]
+    second.ctl("node", "undrain")
     assert connack(second.port, username="ann", password="s3cret") == 0
     second.kill()
     second.start(60)

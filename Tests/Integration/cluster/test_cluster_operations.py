@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.broker import ROOT, Refused, binary, clean_environment, free_port, run_sluice, to_yaml
-from support.cluster import alarms, cores, join, member, name, rule_ids, status, wait_for_nodes
+from support.cluster import alarms, cores, is_listening, join, member, name, rule_ids, status, wait_for_nodes
 from support.dns import NameServer
 from support.faults import apply, rule
 from support.mqtt import CONNACK, Client, decode_properties, unique
@@ -198,14 +198,13 @@ def test_a_node_that_leaves_sends_its_clients_away_first(cluster):
     client = Client(nodes[1].port, unique(), version=5)
     nodes[1].ctl("cluster", "leave")
     assert goodbye(client) == (SERVER_MOVED, f"127.0.0.1:{nodes[0].port}")
-    # On its own it serves whoever insists, and load balancers bring it nobody.
-    with Client(nodes[1].port, unique(), version=5) as stubborn:
-        stubborn.ping()
+    assert not is_listening(nodes[1])
     assert_has_left(health)
     join(nodes[1], nodes[0])
     assert http(health, "/readyz")[0] == 200
     client = Client(nodes[1].port, unique(), version=5)
     nodes[1].ctl("cluster", "leave", "--now")
+    assert not is_listening(nodes[1])
     client.ping()
 
 

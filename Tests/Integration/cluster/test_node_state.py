@@ -141,13 +141,14 @@ def test_a_new_replicant_is_ready_only_with_the_retained_messages(cluster):
     assert count_retained(replicant) == 50_000
 
 
-def test_leave_and_drain_warn_that_the_listeners_stay_open(cluster):
+def test_a_drain_keeps_the_listeners_open_and_a_leave_closes_them(cluster):
     nodes = cores(cluster, "n1", "n2")
     assert "cluster.close_listeners" in nodes[1].ctl("node", "drain", "--wait").stdout
     nodes[1].ctl("node", "undrain")
-    assert "cluster.close_listeners" in nodes[1].ctl("cluster", "leave").stdout
+    assert "node undrain" in nodes[1].ctl("cluster", "leave").stdout
     wait_for(lambda: state(nodes[1]) == "left", what="the node's state")
-    assert connack(nodes[1]) == 0
+    assert not is_listening(nodes[1])
+    assert "Next: to return: sluice ctl cluster join" in nodes[1].ctl("status").stdout
 
 
 def test_a_node_that_has_left_keeps_its_listeners_closed(cluster):

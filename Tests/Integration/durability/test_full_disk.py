@@ -146,6 +146,7 @@ def test_a_start_on_a_full_disk_does_not_double_messages_later(sluice, client, t
             filler.unlink()
             broker.wait_for_output("Disk space is available again")
             publisher = client(broker, publishing, version=5, clean=False, properties=KEPT)
+            publisher.publish(f"{topic}/other", "x")  # a refusal of its first message would disconnect it
             wait_for(lambda: publisher.publish(f"{topic}/other", "x", qos=1, retain=True) != 0x97, 5, "messages to be taken again")
             watchers = [client(broker) for _ in range(4)]
             for watcher in watchers:
@@ -232,6 +233,7 @@ def test_nothing_of_a_full_disk_is_left_when_there_is_room(client, topic, small_
     for subscriber in subscribers:
         subscriber.subscribe(topic, qos=2)
     publishers = [client(broker, version=5, properties=KEPT) for _ in range(4)]
+    publishers[0].publish(topic + "/other", "x")  # a refusal of its first message would disconnect it
     small_disk.fill()
     wait_for(lambda: publishers[0].publish(topic + "/other", b"x" * 10_000, qos=1, retain=True) == 0x97, 10, "the disk to be found full")
     for _ in range(8):
@@ -247,7 +249,7 @@ def test_nothing_of_a_full_disk_is_left_when_there_is_room(client, topic, small_
 
 
 def test_a_retained_message_can_be_deleted_while_the_disk_is_full(client, topic, small_disk):
-    """That is how its owner makes room. What takes its place and isn't kept ends it as well. [MQTT3-3.3.1-7]"""
+    """That is how its owner makes room. A QoS 0 message replaces it in memory. [MQTT3-3.3.1-7]"""
     broker = small_disk.broker
     publisher = client(broker, version=5)
     for name in ("deleted", "replaced", "refused"):
@@ -262,6 +264,7 @@ def test_a_retained_message_can_be_deleted_while_the_disk_is_full(client, topic,
     reader.ping()
     kept = {message.topic.split("/")[-1]: message.payload for message in reader.messages}
     assert kept.pop("refused") == b"old"
+    assert kept.pop("replaced") == b"x" * 10_000
     assert set(kept) <= {"new"}
 
 

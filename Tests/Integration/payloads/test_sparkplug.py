@@ -234,6 +234,7 @@ def test_a_full_disk_publishes_a_birth_and_ends_the_previous_names(sluice, clien
     reader = client(disk.broker, version=5)
     for edge in (first, second):
         edge.send("DBIRTH", birth("flow"))
+    reader.publish("filler", "x")  # a refusal of its first message would disconnect it
     disk.fill()
     wait_for(lambda: reader.publish("filler", b"x" * 10_000, qos=1, retain=True) == 0x97, 20, "the full disk")
     reader.subscribe("spBv1.0/+/DBIRTH/#", "faults")

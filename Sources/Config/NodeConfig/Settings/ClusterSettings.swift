@@ -72,7 +72,7 @@ package struct ClusterSettings: Sendable {
         closesListeners = keys.declare(
             "close_listeners", .bool, default: false, emqx: .absent,
             doc:
-                "Closes the MQTT listeners while the node is drained, has left or was removed from its cluster, is cut off from it, "
+                "Closes the MQTT listeners while the node is drained, was removed from its cluster, is cut off from it, "
                 + "or has not found it yet. Set it behind a load balancer without health checks, such as nginx.")
         autoclean = keys.declare(
             "autoclean", .durationOr("disabled"), default: .at(.seconds(24 * 3600)),

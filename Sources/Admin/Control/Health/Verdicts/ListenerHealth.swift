@@ -17,7 +17,7 @@ package struct ListenerFacts: ControlMessage {
 
     /// By an operator, or because the node takes no clients.
     package var isStopped = false
-    /// With `cluster.close_listeners`.
+    /// After a leave, or with `cluster.close_listeners`.
     package var isClosedByNode = false
     /// Why its socket cannot be opened.
     package var socketError: String?
@@ -54,7 +54,7 @@ extension ListenerFacts {
         guard !isClosedByNode else {
             return Health(
                 .stopped, "Its node has closed it, because that node cannot serve in its cluster.",
-                next: "It reopens by itself once the cause is gone: sluice ctl cluster status")
+                next: "It reopens once the cause is gone: sluice ctl cluster status")
         }
         guard !isStopped else {
             return Health(
