@@ -159,7 +159,8 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
             if let refusal {
                 core.complain(refusal, text, from: remoteAddress)
             } else {
-                core.noteUnfinishedHandshake(text, isTimeout: counter == \MeshCounters.Refused.timedOut, from: remoteAddress)
+                core.noteUnfinishedHandshake(
+                    text, isTimeout: counter == \MeshCounters.Refused.timedOut, from: remoteAddress)
             }
         }
         end(text)

@@ -158,7 +158,8 @@ package final class SessionImporter: Sendable {
             Command.importEnd(source: id).append(to: commands)
             try submit(leaving: 0)
             logger.log(
-                level: endLevel, "Sessions were imported.", metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
+                level: endLevel, "Sessions were imported.",
+                metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
         }
         try source.delete()
     }
