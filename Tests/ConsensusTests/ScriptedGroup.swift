@@ -71,6 +71,11 @@ final class ScriptedGroup {
     private(set) var members: [UInt64: Member] = [:]
     var passes: (Message) -> Bool = { _ in true }
     var stalledDisks: Set<UInt64> = []
+    /// Milliseconds that a member's writes take, and that a message takes.
+    var syncMilliseconds: [UInt64: Int64] = [:]
+    var latency: Int64 = 0
+    private var now: Int64 = 0
+    private var delayed: [(due: Int64, message: Message)] = []
     /// If set, only these members' clocks move, so only they start elections.
     var clocks: Set<UInt64>?
 
@@ -120,12 +125,17 @@ final class ScriptedGroup {
     func connect(_ part: Set<UInt64>) { passes = { part.isSuperset(of: [$0.from, $0.to]) } }
 
     private func step() {
+        now += 5
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
             if clocks?.contains(id) ?? true { member.runtime.sleep(milliseconds: 5) }
-            if !stalledDisks.contains(id) { member.runtime.runTasks() }
+            let writing = member.node.status.disk.writingSince.map { member.runtime.now - $0 } ?? .max
+            if !stalledDisks.contains(id), writing >= syncMilliseconds[id] ?? 0 { member.runtime.runTasks() }
             member.node.poll()
         }
-        for message in inFlight.value.withLock({ exchange(&$0, with: []) }) where passes(message) {
+        delayed += inFlight.value.withLock { exchange(&$0, with: []) }.map { (now + latency, $0) }
+        let due = delayed.filter { $0.due <= now }
+        delayed.removeAll { $0.due <= now }
+        for (_, message) in due where passes(message) {
             members[message.to]?.node.receive(message.bytes, from: message.from, name: "node\(message.from)")
         }
     }

@@ -191,11 +191,17 @@ final class RaftCore {
         return try step(RAFT_SUBMIT, entries: [entry]) { $0.submit = .init(entries: native.array, n: 1) }
     }
 
-    /// - Parameter announcesCommit: sends a heartbeat to every follower, from which it learns the commit index.
-    func tick(announcesCommit: Bool) throws(Failure) -> Update {
+    /// - Parameters:
+    ///   - announcesCommit: sends a heartbeat to every follower, from which it learns the commit index.
+    ///   - leaderGrace: milliseconds by which a leader waits longer for a majority before it steps down.
+    func tick(announcesCommit: Bool, leaderGrace: Int64) throws(Failure) -> Update {
         // Guard: a leader gives up on each follower that has not answered since the previous tick, and sends it the same
         // entries or snapshot again. With this start of the timer, a follower has a whole election timeout.
-        if state == .leader { core.pointee.election_timer_start = raft_time(max(leadsSince, now - electionTimeout)) }
+        if state == .leader {
+            core.pointee.election_timeout = UInt32(electionTimeout + leaderGrace)
+            core.pointee.election_timer_start = raft_time(max(leadsSince, now - electionTimeout - leaderGrace))
+        }
+        defer { core.pointee.election_timeout = UInt32(electionTimeout) }
         if announcesCommit { raft_set_heartbeat_timeout(core, 0) }
         defer { raft_set_heartbeat_timeout(core, heartbeatTimeout) }
         return try step(RAFT_TIMEOUT) { _ in }

@@ -47,6 +47,9 @@ struct LogWriter {
     private(set) var retryAt: Int64?
     /// When the running write began.
     private(set) var writingSince: Int64?
+    /// When the last write that synced records began and ended.
+    private(set) var lastWrite: Range<Int64>?
+    private var isSyncing = false
 
     init(_ wal: RaftWAL, lastIndex: UInt64, _ configuration: RaftConfiguration) {
         self.wal = wal
@@ -108,6 +111,7 @@ struct LogWriter {
         hasWork = false
         running = queued
         writingSince = now
+        isSyncing = !records.isEmpty
         return nextWrite()
     }
 
@@ -120,7 +124,7 @@ struct LogWriter {
     /// - Returns: false if the error is permanent. A write that lacked room or descriptors is tried again.
     mutating func finishWrite(_ error: StorageError?, now: Int64) -> Bool {
         guard let finished = running.take() else { preconditionFailure("Only a running write finishes.") }
-        writingSince = nil
+        if let start = writingSince.take(), isSyncing, error == nil { lastWrite = start..<max(start, now) }
         if let error {
             retryAt = now + Self.retryMilliseconds
             hasWork = true

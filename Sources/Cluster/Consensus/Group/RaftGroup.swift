@@ -15,6 +15,7 @@ final class RaftGroup: @unchecked Sendable {
     private var changes: MembershipChanges
     private var snapshots: Snapshots
     private var cache: StateCache
+    private var backoff: ElectionBackoff
     private var catchUp = CatchUpWatch()
     private var lostEntries = LostEntriesWatch()
     private var nextTick: Int64 = 0
@@ -44,6 +45,7 @@ final class RaftGroup: @unchecked Sendable {
         changes = MembershipChanges(configuration)
         snapshots = Snapshots(newest: stored.snapshot, configuration, inbox: inbox, logger: logger)
         cache = StateCache(index: applier.machineIndex, configuration, inbox: inbox, logger: logger)
+        backoff = ElectionBackoff(stored.ballot, configuration)
         do { member.handle(try member.core.start(stored.ballot, stored.log)) } catch {
             wal.close()
             throw ConsensusStartError(.unusable, "the Raft log in \(configuration.raftFolder) cannot start: \(error)")
@@ -78,10 +80,12 @@ final class RaftGroup: @unchecked Sendable {
 
     /// When the next turn is due without an event.
     var deadline: Int64 {
-        var tick = member.isLeader ? nextTick : member.core.electionDeadline
+        var tick = tickDeadline
         if !changes.isEmpty { tick = min(tick, member.core.now + Int64(configuration.heartbeatMilliseconds)) }
         return min(tick, member.writer.deadline, snapshots.deadline, cache.deadline)
     }
+
+    private var tickDeadline: Int64 { member.isLeader ? nextTick : member.core.electionDeadline + backoff.delay }
 
     /// After a failure the member applies, stores and sends nothing more.
     private func attempt(_ body: () throws -> Void) {
@@ -115,7 +119,9 @@ final class RaftGroup: @unchecked Sendable {
         let term = envelope.message.term
         switch envelope.message.body {
         case .snapshot: return try snapshots.receive(envelope, member)
-        case .append(let append): catchUp.heard(append, term: term)
+        case .append(let append):
+            catchUp.heard(append, term: term)
+            backoff.heardLeader(term: term)
         case .appendResult(let answer):
             if lostEntries.hasLostEntries(envelope.id, answer: answer, term: term, member.core) { readmit(envelope.id) }
         default: break
@@ -141,10 +147,12 @@ final class RaftGroup: @unchecked Sendable {
     private func advance() throws {
         guard failure == nil else { return }
         let now = member.core.now
-        if now >= (member.isLeader ? nextTick : member.core.electionDeadline) {
+        backoff.update(member)
+        if now >= tickDeadline {
             nextTick = now + Int64(configuration.heartbeatMilliseconds)
             let hasNews = exchange(&announcedCommit, with: member.commitIndex) != member.commitIndex
-            member.handle(try member.core.tick(announcesCommit: hasNews))
+            member.handle(try member.core.tick(announcesCommit: hasNews, leaderGrace: backoff.leaderGrace))
+            backoff.update(member)
         }
         try applyCommitted()
         catchUp.update(member, applied: applier.index)
@@ -210,7 +218,7 @@ final class RaftGroup: @unchecked Sendable {
         status.appliedIndex = max(applier.index, applier.machineIndex)
         status.members = member.log.membership.members
         status.isCurrent = catchUp.isCurrent
-        status.disk = .init(writingSince: member.writer.writingSince, isFull: member.core.isDiskFull)
+        status.disk = .init(writingSince: member.writer.writingSince, lastWrite: member.writer.lastWrite, isFull: member.core.isDiskFull)
     }
 
     /// Call it after the status is published, so that the status is never older than an answer.

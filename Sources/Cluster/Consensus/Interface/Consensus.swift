@@ -54,6 +54,8 @@ package struct ConsensusStatus: Sendable, Equatable {
     package struct Disk: Sendable, Equatable {
         /// Monotonic milliseconds at which the running write began.
         package var writingSince: Int64?
+        /// When the last write that synced records began and ended.
+        package var lastWrite: Range<Int64>?
         /// The last write has failed, and is being retried.
         package var isFull = false
     }
