@@ -48,6 +48,8 @@ interface Facts {
   lag: number | null;
   session_lag: number | null;
   disk: string;
+  sync_ms?: number;
+  paused_ms?: number;
   clock_skew_ms: number | null;
   missing_inbound: string[];
   missing_outbound: string[];

@@ -10,7 +10,9 @@ import Testing
         return try #require(leader())
     }
 
-    @Test(arguments: [(700, 700, 0), (1200, 1200, 0), (0, 900, 0), (0, 0, 400), (500, 500, 200)] as [(Int64, Int64, Int64)])
+    @Test(
+        arguments: [(700, 700, 0), (1200, 1200, 0), (0, 900, 0), (0, 0, 400), (500, 500, 200)]
+            as [(Int64, Int64, Int64)])
     func `slow members elect a leader, and then fail over quickly again`(
         firstSync: Int64, otherSyncs: Int64, latency: Int64
     ) throws {

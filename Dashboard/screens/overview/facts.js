@@ -38,7 +38,7 @@ function faults(facts) {
 /** @param {Facts | undefined} facts */
 function disk(facts) {
   /** @type {Record<string, string>} */
-  const names = { ok: t("Working"), stalled: t("Stalled"), full: t("Full"), failed: t("Failed") };
+  const names = { ok: t("Working"), slow: t("Slow"), stalled: t("Stalled"), full: t("Full"), failed: t("Failed") };
   return facts ? (names[facts.disk] ?? facts.disk) : NONE;
 }
 
@@ -71,6 +71,8 @@ export function factTable(nodes) {
     [t("Links in"), (node) => links(node.facts?.missing_inbound, others), "wide"],
     [t("Links out"), (node) => links(node.facts?.missing_outbound, others), "wide"],
     [t("Disk"), (node) => disk(node.facts), "wide"],
+    [t("Sync time"), (node) => duration(node.facts?.sync_ms), "number wide"],
+    [t("Pauses in 30 s"), (node) => duration(node.facts?.paused_ms), "number wide"],
     [t("Clock"), (node) => clock(node.facts?.clock_skew_ms), "wide"],
     [t("Settings behind by"), (node) => entries(node.facts?.lag ?? node.lag), "number wide"],
     [t("Sessions behind by"), (node) => entries(node.facts?.session_lag ?? node.status?.session_log?.lag), "number wide"],

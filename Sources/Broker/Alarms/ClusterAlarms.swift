@@ -1,7 +1,7 @@
 package import Membership
 import Problems
 
-/// Raises an alarm for each member that is down or has a fault, and one for lost quorum.
+/// Raises an alarm for each member that is down or has a fault, one for lost quorum, and those for a slow machine.
 package struct ClusterAlarms: Sendable {
     private let table: AlarmTable
     private let node: String
@@ -37,6 +37,19 @@ package struct ClusterAlarms: Sendable {
         table.set(lagging.id, to: verdicts[node]?.has(.lagging) == true ? lagging(node) : nil)
     }
 
+    /// One call at a time.
+    package func update(_ delays: Delays) {
+        let (paused, slow) = (Alarms.cluster.nodePaused, Alarms.cluster.diskSlow)
+        let pauses = delays.isStarved ? Delays.describePauses(of: node, milliseconds: delays.pausedMilliseconds) : nil
+        table.set(
+            paused.id,
+            to: pauses.map {
+                paused((node: node, milliseconds: Int(delays.pausedMilliseconds), pauses: $0, next: Delays.pauseRemedy))
+            })
+        let sync = delays.staysSlow ? delays.syncMilliseconds : nil
+        table.set(slow.id, to: sync.map { slow((node: node, milliseconds: Int($0), next: Delays.diskRemedy)) })
+    }
+
     private static func problem(of member: String, _ verdict: FitnessVerdict) -> Problem? {
         // The alarms for nodes that are down say all that an isolated node knows.
         let faults = verdict.faults.filter { !$0.kind.duties.isEmpty }
@@ -45,7 +58,7 @@ package struct ClusterAlarms: Sendable {
             (
                 member: member, acceptsClients: !verdict.suspended.contains(.serve),
                 faults: faults.map(\.kind.rawValue),
-                reason: faults.map(\.description).joined(separator: "; "), next: worst.kind.remedy
+                reason: faults.map(\.description).joined(separator: "; "), next: worst.remedy
             ))
     }
 }

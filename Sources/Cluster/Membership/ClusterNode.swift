@@ -59,6 +59,10 @@ package final class ClusterNode: Sendable {
     package var machine: MetaStateMachine { context.machine }
     package var store: MetaStore { context.store }
     package var clients: ClientCalls { ClientCalls(context: context) }
+    /// Since the node started.
+    package var pausedMilliseconds: Int64 { context.pauses.current.totalMilliseconds }
+    /// See ``Delays/syncMilliseconds``.
+    package var syncMilliseconds: Int64? { context.fitness.current[context.name]?.facts.delays?.syncMilliseconds }
 
     // MARK: Before the start
 
@@ -133,7 +137,9 @@ package final class ClusterNode: Sendable {
     ///   - isDiscovered: discovery has chosen the target. Only an operator may join a node that has left.
     /// - Returns: notes for the operator.
     package func join(_ target: String, discards: Bool, isDiscovered: Bool = false) throws(MetaFailure) -> [String] {
-        try joiner.join(target, discards: discards, isDiscovered: isDiscovered)
+        do { return try joiner.join(target, discards: discards, isDiscovered: isDiscovered) } catch {
+            throw context.pauses.explain(error)
+        }
     }
 
     /// See ``LeaveIntent/begin()``. The caller then hands over the node's data, and calls ``leave(abandons:discards:)``.

@@ -51,6 +51,10 @@ package struct ClusterTimeouts: Sendable, Equatable {
     package var shardStall: Int64 { scaled(10_000) }
     /// A node may be so far behind while it makes progress.
     package var lag: Int64 { scaled(10_000) }
+    /// A disk whose syncs take so long is slow: the two of an election fill its timeout.
+    package var slowSync: Int64 { metaElection / 2 }
+    /// A pause of this length is logged. The others may have elected a new leader meanwhile.
+    package var longPause: Int64 { scaled(1000) }
     /// A missing node or leader raises an alarm after so long, which an election or a restart does not take.
     package var alarm: Int64 { scaled(5000) }
 

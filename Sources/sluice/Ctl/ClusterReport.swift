@@ -1,4 +1,5 @@
 import Control
+import Membership
 
 /// The text of `ctl cluster status`, which a join and a leave print too.
 struct ClusterReport {
@@ -29,7 +30,7 @@ struct ClusterReport {
         let erlangTerm =
             "Cluster status: #{running_nodes =>\n                      \(quoted(summary.runningNodes)),\n"
             + "                  stopped_nodes => \(quoted(summary.stoppedNodes))}\n"
-        return [before, isForPeople ? "" : erlangTerm, members, sessionLog, facts, outlook, after].joined()
+        return [before, isForPeople ? "" : erlangTerm, members, sessionLog, facts, delays, outlook, after].joined()
     }
 
     private var members: String {
@@ -80,7 +81,7 @@ struct ClusterReport {
         let down = Set(nodes.filter { $0.state == "down" }.map(\.node))
         let rows = nodes.map { node in
             guard let facts = node.facts else {
-                return Row(cells: [node.node, "unknown"] + Array(repeating: "-", count: 7))
+                return Row(cells: [node.node, "unknown"] + Array(repeating: "-", count: 9))
             }
             var notes = facts.faults.map(\.message)
             for (label, missing) in [("from", facts.missingInbound), ("to", facts.missingOutbound)] {
@@ -92,11 +93,24 @@ struct ClusterReport {
                     node.node, facts.state, figure(facts.lag), figure(facts.sessionLag),
                     links(missing: facts.missingInbound), links(missing: facts.missingOutbound), facts.disk,
                     facts.clockSkewMs.map(seconds) ?? "-", seconds(facts.ageMs),
+                    facts.syncMs.map { "\($0) ms" } ?? "-", facts.pausedMs.map(seconds) ?? "-",
                 ], notes: notes)
         }
         return table(
-            ["Facts", "State", "Lag", "Session lag", "Links in", "Links out", "Disk", "Clock", "Age"],
-            widths: [5, 11, 3, 11, 8, 9, 7, 8, 0], rows)
+            [
+                "Facts", "State", "Lag", "Session lag", "Links in", "Links out", "Disk", "Clock", "Age", "Sync",
+                "Paused",
+            ],
+            widths: [5, 11, 3, 11, 8, 9, 7, 8, 6, 7, 0], rows)
+    }
+
+    /// What slows the cluster down. A fault that pauses explain has its own advice.
+    private var delays: String {
+        let slow = nodes.filter { $0.facts?.disk == "slow" }.map(\.node)
+        let pauses = nodes.compactMap { $0.facts?.describePauses(of: $0.node) }
+        return
+            (slow.isEmpty ? "" : "Note: the disk is slow on \(slow.joined(separator: ", ")); \(Delays.diskRemedy).\n")
+            + pauses.lines { "Note: \($0)." }
     }
 
     private var outlook: String {

@@ -172,6 +172,20 @@ private struct Fleet: Sendable {
         #expect(fleet.denied(\.mayHoldLease) == test.denied[1])
     }
 
+    @Test(arguments: [("r", true), ("s", true), ("a", true), ("c", false)])
+    func `a broken link is explained by pauses at its ends or at the leader`(paused: String, isCause: Bool) throws {
+        var fleet = Fleet()
+        fleet.cut("r", from: "s")
+        fleet.change(paused) { node in
+            node.delays = Delays()
+            node.delays?.pausedMilliseconds = 4200
+        }
+        let loser = try #require(fleet.fitness["s"])
+        let fault = try #require(fleet.fitness.explainedFaults(of: loser).first)
+        #expect(fault.description.contains("\(paused) was paused or had no CPU time for 4.2 s") == isCause)
+        #expect(fault.remedy.contains("firewall") != isCause)
+    }
+
     @Test func `whichever links break, the nodes that still serve are all linked, or all serve`() {
         let pairs = ["ab", "ac", "ar", "as", "bc", "br", "bs", "cr", "cs", "rs"]
         for mask in 0..<1 << pairs.count {
@@ -224,11 +238,16 @@ private struct Fleet: Sendable {
         facts.verdict.faults = [Fault(.diskStalled, "the WAL")]
         facts.verdict.suspended = [.lead, .lease]
         facts.seniority?.neverLinked = ["r"]
+        facts.delays = Delays()
+        facts.delays?.syncMilliseconds = 700
+        facts.verdict.faults[0].pauses = "a was paused"
         let bytes = facts.encoded
         #expect(try NodeFacts(decoding: bytes + [1, 2]) == facts)
         // Only the part that version 0.4 sends can be read alone.
         let prefixes = (0..<bytes.count).compactMap { try? NodeFacts(decoding: Array(bytes[..<$0])) }
         facts.seniority = nil
+        facts.delays = nil
+        facts.verdict.faults[0].pauses = ""
         #expect(prefixes == [facts])
     }
 

@@ -16,6 +16,8 @@ struct FitnessDelegate: FitnessMonitor.Delegate {
 
     func setHasBrokenLinks(_ hasBrokenLinks: Bool) { plane.node.setHasBrokenLinks(hasBrokenLinks) }
 
+    func report(_ delays: Delays) { alarms.update(delays) }
+
     func apply(_ verdicts: [String: FitnessVerdict]) {
         let own = verdicts[plane.nodeName] ?? FitnessVerdict()
         plane.node.suspend(own.suspended)

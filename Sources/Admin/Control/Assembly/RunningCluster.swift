@@ -222,8 +222,7 @@ package final class RunningCluster: Sendable {
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: start + Self.absenceMilliseconds)
         guard !missing.isEmpty else { return }
-        // They may only be starting later. An alarm follows if they stay down.
-        logger.notice(
+        logger.warning(
             "Some members are unreachable.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
     }

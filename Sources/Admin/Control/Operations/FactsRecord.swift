@@ -7,6 +7,8 @@ package struct FactsRecord: ControlMessage {
         /// `isolated`.
         package var kind: String
         package var message: String
+        /// The next step. A node of version 0.4 omits it.
+        package var remedy: String?
     }
 
     package var ageMs: Int
@@ -15,8 +17,12 @@ package struct FactsRecord: ControlMessage {
     /// Entries that it has not applied in the Raft log of rules and members; null if unknown, like the next.
     @Nullable package var lag: Int?
     @Nullable package var sessionLag: Int?
-    /// `ok`, `stalled`, `full` or `failed`.
+    /// `ok`, `slow`, `stalled`, `full` or `failed`.
     package var disk: String
+    /// How long its latest write to a Raft log took, with the sync. Absent for a replicant and for a node of version 0.4.
+    package var syncMs: Int?
+    /// For how long it was paused or had no CPU time in the last 30 seconds. Absent for a node of version 0.4.
+    package var pausedMs: Int?
     /// Its system clock minus the cluster's time; null if unknown.
     @Nullable package var clockSkewMs: Int?
     /// The members that its messages do not reach.
@@ -30,15 +36,25 @@ package struct FactsRecord: ControlMessage {
 }
 
 extension FactsRecord {
+    /// Nil if the node's pauses are too short to explain a failure.
+    package func describePauses(of node: String) -> String? {
+        Delays.describePauses(of: node, milliseconds: Int64(pausedMs ?? 0))
+    }
+
     init(_ measurement: ClusterStatus.Measurement) {
         let facts = measurement.fitness.facts
         let duties: KeyValuePairs<String, Duties> = ["serve": .serve, "lead": .lead, "lease": .lease]
         self.init(
             ageMs: Int(measurement.ageMilliseconds), state: facts.state, lag: facts.meta.lag.map(Int.init(clamping:)),
-            sessionLag: facts.sessions.lag.map(Int.init(clamping:)), disk: "\(facts.disk.state)",
+            sessionLag: facts.sessions.lag.map(Int.init(clamping:)),
+            disk: facts.disk.state == .ok && facts.delays?.isDiskSlow == true ? "slow" : "\(facts.disk.state)",
+            syncMs: facts.delays?.syncMilliseconds.map(Int.init(clamping:)),
+            pausedMs: facts.delays.map { Int($0.pausedMilliseconds) },
             clockSkewMs: facts.clockSkewMilliseconds.map(Int.init(clamping:)),
             missingOutbound: measurement.missingLinks.outbound, missingInbound: measurement.missingLinks.inbound,
-            faults: facts.verdict.faults.map { Finding(kind: $0.kind.rawValue, message: $0.description) },
+            faults: facts.verdict.faults.map {
+                Finding(kind: $0.kind.rawValue, message: $0.description, remedy: $0.remedy)
+            },
             suspended: duties.filter { facts.verdict.suspended.contains($0.value) }.map(\.key))
     }
 }

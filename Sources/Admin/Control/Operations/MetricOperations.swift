@@ -28,6 +28,9 @@ package struct MetricsReport: ControlMessage {
     package var stoppedNodes: Int
     package var snapshotsTaken: Int?
     package var snapshotsInstalled: Int?
+    /// Since the start. Nil without a cluster, like the next.
+    package var pausedMs: Int?
+    package var syncMs: Int?
     package var sessionLog: SessionLogRecord?
     package var rulesGeneration: Int
     package var rulesLoaded: Bool
@@ -128,6 +131,8 @@ package enum MetricOperations {
             stoppedNodes: members?.stopped ?? 0,
             snapshotsTaken: snapshots.map { Int(clamping: $0.taken) },
             snapshotsInstalled: snapshots.map { Int(clamping: $0.installed) },
+            pausedMs: plane.cluster.map { Int($0.pausedMilliseconds) },
+            syncMs: plane.cluster?.syncMilliseconds.map(Int.init(clamping:)),
             sessionLog: SessionLogRecord(of: node),
             rulesGeneration: summary.generation, rulesLoaded: summary.lastFailure == nil,
             rulesLoadedAt: summary.lastSuccess,

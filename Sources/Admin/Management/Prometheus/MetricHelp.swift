@@ -53,6 +53,8 @@ enum MetricHelp {
         "cluster.nodes_stopped": "Members that are down",
         "cluster.snapshots_taken": "Snapshots taken of the Raft log",
         "cluster.snapshots_installed": "Snapshots received from the leader",
+        "cluster.paused_seconds": "Time for which this node was paused or had no CPU time",
+        "cluster.sync_seconds": "Duration of this node's latest write to a Raft log, with its sync",
         "session_log.has_leader": "1 if a leader of the session log serves this node",
         "session_log.is_leader": "1 if this node leads the session log",
         "session_log.failed": "1 if the session store or its Raft log has failed on this node",

@@ -101,6 +101,8 @@ private struct MetricWriter {
         }
         if let taken = report.snapshotsTaken { add("cluster.snapshots_taken", .counter, taken) }
         if let installed = report.snapshotsInstalled { add("cluster.snapshots_installed", .counter, installed) }
+        if let paused = report.pausedMs { add("cluster.paused_seconds", .counter, number: Double(paused) / 1000) }
+        if let sync = report.syncMs { add("cluster.sync_seconds", .gauge, number: Double(sync) / 1000) }
         add("rules.config.last_reload_successful", report.rulesLoaded)
         add("rules.config.last_success_timestamp_seconds", .gauge, report.rulesLoadedAt)
         add("rules.config.generation", .gauge, report.rulesGeneration, [("node", report.node)])

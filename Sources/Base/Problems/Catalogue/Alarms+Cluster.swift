@@ -123,6 +123,36 @@ extension Alarms {
                     + "sluice ctl cluster status shows the lag")
         }
 
+        package let nodePaused = AlarmType<(node: String, milliseconds: Int, pauses: String, next: String)>(
+            "node_paused", .warning, .nodes,
+            title: ("A node keeps being paused", "有节点反复停顿"),
+            meaning: (
+                "A node was [paused or had no CPU time](cluster.md#slow-machines) at least three times in the last "
+                    + "30 seconds, for three seconds in all.",
+                "该节点反复停顿或得不到 CPU 时间，其他节点可能误判它已宕机。请为它提供更多 CPU 和内存，或调高 cluster.failure_timeout。"
+            )
+        ) {
+            Wording(
+                details: ["node": .text($0.node), "paused_ms": .integer($0.milliseconds)], cause: $0.pauses,
+                next: $0.next)
+        }
+
+        package let diskSlow = AlarmType<(node: String, milliseconds: Int, next: String)>(
+            "disk_slow", .warning, .disk,
+            title: ("A core's disk is slow", "有核心节点的磁盘很慢"),
+            meaning: (
+                "For five seconds, the [syncs](cluster.md#slow-machines) of a core node have taken 250 ms or more. "
+                    + "It ends with a fast sync, or after 30 seconds without a write.",
+                "该核心节点的磁盘同步很慢，消息确认和选举都会变慢。请换用更快的磁盘，或调高 cluster.failure_timeout。"
+            )
+        ) {
+            Wording(
+                details: ["node": .text($0.node), "sync_ms": .integer($0.milliseconds)],
+                cause: "the disk of \($0.node) is slow: a sync takes \($0.milliseconds) ms, "
+                    + "which delays acknowledgements and elections",
+                next: $0.next)
+        }
+
         package let accessRulesDiffer = AlarmType<(keys: [String], key: String, groups: [[String]])>(
             "access_rules_differ", .problem, .configuration,
             title: ("The nodes' access rules differ", "各节点的访问规则不一致"),

@@ -218,7 +218,9 @@ final class RaftGroup: @unchecked Sendable {
         status.appliedIndex = max(applier.index, applier.machineIndex)
         status.members = member.log.membership.members
         status.isCurrent = catchUp.isCurrent
-        status.disk = .init(writingSince: member.writer.writingSince, lastWrite: member.writer.lastWrite, isFull: member.core.isDiskFull)
+        status.disk = .init(
+            writingSince: member.writer.writingSince, lastWrite: member.writer.lastWrite, isFull: member.core.isDiskFull
+        )
     }
 
     /// Call it after the status is published, so that the status is never older than an answer.

@@ -37,6 +37,7 @@ struct FactMeter {
     private var sessions = ProgressMeter()
     private var shards = ThreadMeter()
     private var seniority = SeniorityMeter()
+    private var delays: DelayMeter
     private var wal = ProgressMeter()
     private var sessionStore = ProgressMeter()
 
@@ -45,6 +46,7 @@ struct FactMeter {
         self.phase = phase
         self.engine = engine
         self.links = links
+        delays = DelayMeter(context.options.timeouts)
     }
 
     /// - Parameters:
@@ -72,6 +74,8 @@ struct FactMeter {
         facts.seniority = seniority.update(
             facts, id: current.identity.id, hasClients: broker.hasClients, wall: context.runtime.read().wall)
         facts.disk = measureDisk(broker, metaStatus, sessionStatus, now: now)
+        let writes = [metaStatus, sessionStatus].compactMap { $0?.disk.lastWrite }
+        facts.delays = delays.update(writes: writes, pauses: context.pauses.current, now: now)
         shards.update(counters: broker.shardProgress, now: now)
         facts.hasStalledShard = shards.stuckMilliseconds >= context.options.timeouts.shardStall
 

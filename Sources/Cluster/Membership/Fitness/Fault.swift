@@ -33,13 +33,20 @@ package struct Fault: Sendable, Equatable, CustomStringConvertible {
     package let kind: Kind
     /// May name files.
     package let detail: String
+    /// Describes the pauses that may have caused it; empty without any.
+    package var pauses = ""
 
     package init(_ kind: Kind, _ detail: String = "") {
         self.kind = kind
         self.detail = detail
     }
 
-    package var description: String { detail.isEmpty ? kind.summary : "\(kind.summary) (\(detail))" }
+    package var description: String { (detail.isEmpty ? kind.summary : "\(kind.summary) (\(detail))") + cause }
+    /// Without the detail.
+    package var summary: String { kind.summary + cause }
+    package var remedy: String { pauses.isEmpty ? kind.remedy : Delays.pauseRemedy }
+
+    private var cause: String { pauses.isEmpty ? "" : ", probably because \(pauses)" }
 }
 
 extension Fault.Kind {
@@ -52,6 +59,14 @@ extension Fault.Kind {
         // Clients are served from the leader's store.
         case .lagging: [.lead, .lease]
         case .isolated: []
+        }
+    }
+
+    /// Whether a node that keeps being paused looks as if it had this fault.
+    var mayResultFromPauses: Bool {
+        switch self {
+        case .stalled, .unlinked, .cutOff, .stale, .lagging, .isolated: true
+        case .diskFailed, .diskFull, .diskStalled, .clock: false
         }
     }
 

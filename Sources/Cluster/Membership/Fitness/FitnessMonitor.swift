@@ -15,6 +15,8 @@ package final class FitnessMonitor: Sendable {
         func apply(_ verdicts: [String: FitnessVerdict])
         /// Called at each tick with ``ClusterFitness/hasBrokenLinks``.
         func setHasBrokenLinks(_ hasBrokenLinks: Bool)
+        /// Called at each tick with this node's.
+        func report(_ delays: Delays)
     }
 
     /// What one tick hands to the next.
@@ -60,6 +62,7 @@ package final class FitnessMonitor: Sendable {
     /// Runs until the node stops. Call it once, when the broker runs.
     package func start(links: LinkActivity, delegate: any Delegate) {
         exchange.start()
+        context.pauses.start { [calls = context.calls] in calls.isStopping }
         let progress = Progress(meter: FactMeter(context, phase: phase, engine: engine, links: links))
         queue.async { [weak self] in self?.tick(progress, delegate) }
     }
@@ -74,6 +77,7 @@ package final class FitnessMonitor: Sendable {
         let own = judge(broker, &progress)
         if progress.verdicts != previous.verdicts { delegate.apply(progress.verdicts) }
         delegate.setHasBrokenLinks(context.fitness.current.hasBrokenLinks)
+        if let delays = own.delays { delegate.report(delays) }
         log(own.verdict, previous: previous.latch.verdict.suspended)
         if progress.ticks.isMultiple(of: Self.ticksPerPoll) { exchange.poll(unlinked: own.unlinked) }
         if own.verdict.suspended.contains(.lead) {
@@ -98,7 +102,7 @@ package final class FitnessMonitor: Sendable {
         own.verdict = progress.latch.verdict
         var fitness = ClusterFitness(others + [own], members: roles, timeouts: context.options.timeouts)
         guard let judged = fitness[own.name] else { preconditionFailure("Each node with facts is judged.") }
-        progress.latch.update(faults: judged.faults, replaceable: judged.replaceable, now: now)
+        progress.latch.update(faults: fitness.explainedFaults(of: judged), replaceable: judged.replaceable, now: now)
         if own.verdict != progress.latch.verdict {
             own.verdict = progress.latch.verdict
             fitness = ClusterFitness(others + [own], members: roles, timeouts: context.options.timeouts)

@@ -28,6 +28,9 @@ extension NodeFacts {
         // The facts of version 0.4 end here.
         writer.flag(seniority != nil)
         seniority?.write(to: &writer)
+        writer.flag(delays != nil)
+        delays?.write(to: &writer)
+        for fault in verdict.faults { writer.text(fault.pauses) }
         return writer.bytes
     }
 
@@ -55,6 +58,12 @@ extension NodeFacts {
         verdict.suspended = Duties(rawValue: try reader.byte())
         guard reader.remaining > 0 else { return }
         if try reader.flag() { seniority = try Seniority(&reader) }
+        if try reader.flag() { delays = try Delays(&reader) }
+        for fault in faults {
+            let pauses = try reader.text(limit: Self.maxDetailBytes)
+            guard let index = verdict.faults.firstIndex(where: { $0.kind.rawValue == fault.kind }) else { continue }
+            verdict.faults[index].pauses = pauses
+        }
     }
 
     private static let maxDetailBytes = 65_536
@@ -95,6 +104,25 @@ extension Seniority {
         readyAt = try reader.optional().map(Int64.init(bitPattern:))
         firstClientAt = try reader.optional().map(Int64.init(bitPattern:))
         neverLinked = try reader.names()
+    }
+}
+
+extension Delays {
+    fileprivate func write(to writer: inout MetaWriter) {
+        writer.number32(UInt32(clamping: pausedMilliseconds))
+        writer.flag(isStarved)
+        writer.optional(syncMilliseconds.map(UInt64.init(clamping:)))
+        writer.flag(isDiskSlow)
+        writer.flag(staysSlow)
+    }
+
+    fileprivate init(_ reader: inout MetaReader) throws(MetaFormatError) {
+        self.init()
+        pausedMilliseconds = Int64(try reader.number32())
+        isStarved = try reader.flag()
+        syncMilliseconds = try reader.optional().map(Int64.init(clamping:))
+        isDiskSlow = try reader.flag()
+        staysSlow = try reader.flag()
     }
 }
 

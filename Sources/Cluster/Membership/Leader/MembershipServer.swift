@@ -149,9 +149,10 @@ final class MembershipServer: Sendable {
     private func checkReachable(_ join: MembershipRequest.Join) throws(MetaFailure) {
         guard join.role == .core else { return }
         if case .success(let peer) = context.calls.connect(join.address), peer.name.text == join.name { return }
-        throw .refused(
-            reason: "\(context.name) cannot reach \(join.name) at \(join.address)",
-            next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall")
+        throw context.pauses.explain(
+            .refused(
+                reason: "\(context.name) cannot reach \(join.name) at \(join.address)",
+                next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall"))
     }
 
     /// - Returns: nil during an election.

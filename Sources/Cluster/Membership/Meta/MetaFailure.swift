@@ -17,6 +17,9 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
         }
     }
 
+    /// Whether a node could not be reached. Failures cross the links as text, so only their advice tells.
+    var isAboutNetwork: Bool { next?.contains("firewall") == true }
+
     /// A replicant stores no changes itself.
     static let notJoined = refused(
         reason: "this replicant has not joined a cluster", next: "sluice ctl cluster join <Node>")

@@ -11,6 +11,7 @@ struct ClusterContext: Sendable {
     let store: MetaStore
     let calls: BlockingCalls
     let fitness = FitnessBoard()
+    let pauses: PauseMonitor
     let logger: Logger
     let background: any TaskQueue
 
@@ -22,6 +23,7 @@ struct ClusterContext: Sendable {
         machine = MetaStateMachine(featureLevel: options.featureLevel, runtime: options.runtime)
         store = MetaStore(machine: machine, name: NodeName(options.name), timeouts: options.timeouts)
         calls = BlockingCalls(mesh: mesh, runtime: options.runtime)
+        pauses = PauseMonitor(options, logger: logger)
         background = options.runtime.makeQueue("cluster-background", isConcurrent: true)
     }
 

@@ -32,7 +32,7 @@ package enum MissingLeader: Sendable, Equatable {
             "\(leader) leads the cluster; check this node's links to it in both directions, and the cores' disks: "
                 + "sluice ctl cluster status"
         case .electing:
-            "wait for the cores to elect a leader, and check their disks and links: sluice ctl cluster status"
+            "wait for the cores to elect a leader, and check their disks, pauses and links: sluice ctl cluster status"
         case .majorityDown:
             "start the cores that are down (sluice ctl cluster status), or, if they are permanently lost, "
                 + "run sluice ctl cluster recover on a remaining core"

@@ -34,8 +34,7 @@ struct ReplicantShutdown {
                     metadata: ["reason": "\(reason)"])
             case let failure?:
                 try context.storage.keep(own)
-                // As when the whole cluster stops.
-                logger.notice("The replicant stays in the member list.", metadata: ["error": "\(failure)"])
+                logger.warning("The replicant stays in the member list.", metadata: ["error": "\(failure)"])
             }
         } catch { logger.error("Cannot write the node's identity.", metadata: ["error": "\(error)"]) }
     }

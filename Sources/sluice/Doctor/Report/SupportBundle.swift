@@ -116,6 +116,7 @@ struct SupportBundle {
                 "clients": number(member.clients), "sessions": number(member.sessions), "lag": number(member.lag),
                 "rules_generation": number(member.rulesGeneration), "session_lag": number(facts?.sessionLag),
                 "session_log": JSONValue(text: member.sessionLog?.part), "clock_skew_ms": number(facts?.clockSkewMs),
+                "sync_ms": number(facts?.syncMs), "paused_ms": number(facts?.pausedMs),
                 "faults": facts.map { texts($0.faults.map(\.kind)) } ?? .null,
                 "missing_inbound": facts.map { texts($0.missingInbound) } ?? .null,
                 "missing_outbound": facts.map { texts($0.missingOutbound) } ?? .null,
