@@ -355,7 +355,9 @@ let testsAndBenchmarks = [
             "JSONTree", "OfflineRules", "RuleEngine", "RuleFiles", "RuleTools", "Sinks",
         ]),
     tests("SessionsTests", ["Buffers", "RowQueue", "Sessions", "Storage"]),
-    tests("SinksTests", ["Buffers", "Dispatcher", "HTTPClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
+    tests(
+        "SinksTests",
+        ["Buffers", "Dispatcher", "HTTPClient", "MQTTClient", "RowQueue", "RuleEngine", "Sinks", "Storage", log]),
     tests("StorageTests", ["Buffers", "Storage", "CCRC32C"]),
     tests("TopicsTests", ["Buffers", "Topics"]),
 ]

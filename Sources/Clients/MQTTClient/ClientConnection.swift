@@ -59,6 +59,8 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     /// From the start of connecting until the CONNACK, and then the longest silence until it is established.
     let setupTimeout: Nanoseconds
     var isWaitingForProxy = false
+    /// See ``PingSchedule``.
+    package var awaitsMessages = false
     private let shared: Shared
     private let role: (any ClientRole)?
     private let connect: ConnectPacket
@@ -212,14 +214,16 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
             return fail(
                 isEstablished ? ClientError.pingTimeout : .setupTimeout(seconds: max(1, setupTimeout / 1_000_000_000)))
         }
-        guard state == .starting || state == .established, keepAlive > 0 else { return }
-        if now - lastWrite > keepAlive / 4 * 3 - 250_000_000 { ping(now: now) }
+        guard state == .starting || state == .established, let pings else { return }
+        if now - lastWrite > pings.interval { ping(now: now) }
     }
+
+    private var pings: PingSchedule? { PingSchedule(keepAlive: keepAlive, awaitsMessages: awaitsMessages) }
 
     private func isOverdue(now: Nanoseconds) -> Bool {
         switch state {
         case .connecting, .starting: isReading && now - setupProgress > setupTimeout
-        case .established: isReading && keepAlive > 0 && now - (silentSince ?? now) > max(keepAlive, setupTimeout)
+        case .established: isReading && now - (silentSince ?? now) > max(pings?.timeout ?? .max, setupTimeout)
         case .closed: false
         }
     }

@@ -334,6 +334,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         guard let attempt = current else { return false }
         let plan = attempt.assignment.plan
         current?.isAccepted = true
+        connection.awaitsMessages = hasSources
         isServerKnown = true
         // The sources' queued messages come before the SUBACK, and may take longer than an action's connect timeout.
         for publisher in publishers { publisher.connectionAccepted() }
