@@ -164,6 +164,31 @@ import Testing
         #expect(group.members[1]?.node.snapshots.refused == 1)
     }
 
+    @Test func `The answer to a snapshot of an earlier term claims no entries`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        group.connect([1, 2])
+        for number in 0..<45 as Range<UInt64> { try group.run(until: group.propose(number, on: 1)) }
+        let (appendResult, snapshot): (UInt8, UInt8) = (2, 5)
+        var late: [UInt8] = []
+        group.passes = { message in
+            if message.bytes[0] == snapshot { late = message.bytes }
+            return message.bytes[0] != snapshot
+        }
+        try group.run { !late.isEmpty }
+        try group.elect(2, among: [2, 3])
+        try group.run { group.numbers(3).count == 45 }
+        var lastIndexes: [UInt64] = []
+        group.passes = { message in
+            if message.to == 1, message.bytes[0] == appendResult {
+                lastIndexes.append(message.bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 32, as: UInt64.self) })
+            }
+            return false
+        }
+        group.members[3]?.node.receive(late, from: 1, name: "node1")
+        try group.run { !lastIndexes.isEmpty }
+        #expect(lastIndexes == [0])
+    }
+
     @Test func `A last write whose later sectors are zeros is dropped`() throws {
         let group = try ScriptedGroup(voters: 3)
         group.clocks = []

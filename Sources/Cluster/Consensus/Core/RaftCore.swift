@@ -141,6 +141,16 @@ final class RaftCore {
             raft_set_capacity_threshold(core, 0)
             defer { raft_set_capacity_threshold(core, 1) }
             return try deliver(message, from: envelope, entries: [])
+        case .snapshot where message.term < ballot.term:
+            // Guard: the refusal has an uninitialized last index, and the current term. If its receiver has been elected
+            // again, it would count that as stored entries.
+            var update = try deliver(message, from: envelope, entries: [])
+            for index in update.messages.indices {
+                guard case .appendResult(var result) = update.messages[index].envelope.message.body else { continue }
+                result.lastIndex = 0
+                update.messages[index].envelope.message.body = .appendResult(result)
+            }
+            return update
         default: return try deliver(message, from: envelope, entries: [])
         }
     }
