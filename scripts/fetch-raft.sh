@@ -24,13 +24,16 @@ has_line() {  # FOLDER: whether its headers are of the wanted line
 fail() {
     echo "fetch-raft: $*" >&2
     echo "fetch-raft: Sluice needs libraft $line.x (libraft-dev of Debian 13, or of bookworm-backports); older lines lose committed entries" >&2
-    echo "fetch-raft: where apt has none, build it as a static library and name its prefix: make run RAFT_PREFIX=/usr/local" >&2
+    echo "fetch-raft: where apt has none, build the tag v0.22.1 of https://github.com/cowsql/raft as a static library and name its prefix: make run RAFT_PREFIX=/usr/local" >&2
     exit 1
 }
 
 if [[ -n ${RAFT_PREFIX:-} ]]; then
     library=$(find "$RAFT_PREFIX"/lib*/ -maxdepth 2 -name libraft.a -print -quit 2>/dev/null || true)
     [[ -n $library && -f $RAFT_PREFIX/include/raft.h ]] || fail "RAFT_PREFIX=$RAFT_PREFIX has no include/raft.h or no lib/libraft.a"
+    # The main branch also calls itself 0.22.1. This comment of the release left it before its rules of ownership changed.
+    grep -q '@commit_index output parameter' "$RAFT_PREFIX/include/raft.h" ||
+        fail "RAFT_PREFIX=$RAFT_PREFIX has no release of libraft $line; a build of its main branch would leak memory"
     has_line $target && cmp -s "$library" $target/lib/libraft.a && exit 0
     rm -rf $target.new
     install -D -m 644 "$library" $target.new/lib/libraft.a
