@@ -180,7 +180,8 @@ import Testing
         var lastIndexes: [UInt64] = []
         group.passes = { message in
             if message.to == 1, message.bytes[0] == appendResult {
-                lastIndexes.append(message.bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 32, as: UInt64.self) })
+                lastIndexes.append(
+                    message.bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 32, as: UInt64.self) })
             }
             return false
         }

@@ -25,6 +25,21 @@ import Testing
         #expect(try nodes.bodies() == ["t2"])
     }
 
+    @Test func `the first unreported message is the first since a rule listens, and only moves forward`() throws {
+        let session = try nodes.connect()
+        try nodes.send(nodes.publish("t1"), .reported(epoch: session.epoch, below: 1))
+        #expect(session.firstUnreported == nil)
+        for body in ["t2", "t3"] { try nodes.send(nodes.publish(body) { $0.reportsQueued = true }) }
+        #expect(session.firstUnreported == 1)
+        try nodes.send(.reported(epoch: session.epoch, below: 2), .reported(epoch: session.epoch, below: 1))
+        try nodes.send(.reported(epoch: session.epoch, below: 3), from: 2)
+        try nodes.target.reopen()
+        #expect(try nodes.session().firstUnreported == 2)
+        try nodes.send(.reported(epoch: session.epoch, below: .max))
+        try nodes.target.reopen()
+        #expect(try nodes.session().firstUnreported == nil)
+    }
+
     @Test func `overlapping subscriptions queue a message once, at the highest QoS`() throws {
         let session = try nodes.connect()
         try nodes.send(for: session) { .subscribe(epoch: $0, StoredSubscription(filter: Array("#".utf8), qos: 1)) }

@@ -60,6 +60,20 @@ def test_a_rule_signs_the_payload(sluice, client, faulty_receiver):
     assert request.body == b'{"temp":61}'
 
 
+def test_an_offline_agent_gets_one_notification(sluice, client, faulty_receiver):
+    ntfy = faulty_receiver()
+    rules = {"recipe.yaml": block("A notification for an agent who is offline", "yaml")}
+    broker = sluice(rules=rules, env={"NTFY_URL": ntfy.url, "NTFY_TOKEN": "tk_test"})
+    agent = client(broker, "phone", username="mei", clean=False, version=4)
+    agent.subscribe("support/+/chat", qos=1)
+    agent.disconnect()
+    client(broker, "customer-7").publish_all("support/7/chat", [b"Hello", b"Anybody?"], 1)
+    wait_for(lambda: ntfy.seen and broker.rule("notify")["matched"] == 2, 15, "two events")
+    assert [(request.headers["Authorization"], request.json()) for request in ntfy.seen] == [
+        ("Bearer tk_test", {"topic": "agent-mei", "message": "customer-7 is waiting for you."})
+    ]
+
+
 def test_elasticsearch_gets_compressed_bulk_lines(sluice, client, faulty_receiver):
     server = faulty_receiver(lambda request, _: (200, {}, b'{"errors":false}'))
     broker = recipe(sluice, client, "Elasticsearch", count=5, ELASTICSEARCH_URL=server.url)

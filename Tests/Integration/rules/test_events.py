@@ -72,6 +72,10 @@ def story():
         other.publish("typed", b"no JSON", qos=1)
         other.subscribe("own", qos=1, options=NO_LOCAL)
         other.publish("own", b"x", qos=1)
+        absent = Client(broker.port, "absent", version=5, username="u3", properties={SESSION_EXPIRY: 60})
+        absent.subscribe("later", qos=1)
+        absent.disconnect()
+        other.publish("later", b"x", qos=1)
         subject.unsubscribe("t/+")
         subject.disconnect()
         other.close()
@@ -226,6 +230,35 @@ def test_a_delivery_shows_its_own_qos_and_a_resent_one_is_seen_again(sluice):
     assert [line["event"] for line in lines] == ["message.delivered", "message.delivered", "message.acked"]
     assert {line["qos"] for line in lines} == {1} and {line["flags"]["retain"] for line in lines} == {False}
     back.close()
+
+
+@pytest.mark.parametrize("durability", ["none", "process"])
+def test_a_message_for_an_offline_client_is_reported_once(sluice, durability):
+    rule = file_rule("e", "$events/message_queued", select="payload, clientid, username, from_clientid, qos")
+    broker = sluice({"durability": durability}, {"e.yaml": rule})
+
+    def connect() -> Client:
+        return Client(broker.port, "agent", version=5, username="mei", clean=False, properties={SESSION_EXPIRY: 60}, acknowledge=False)
+
+    def reported(count: int) -> list[dict]:
+        return wait_for(lambda: len(lines := sink_lines(broker.folder, "e")) >= count and lines, 10, f"{count} events")
+
+    agent = connect()
+    agent.subscribe("chat", qos=1)
+    with Client(broker.port, "customer", version=5) as customer:
+        customer.publish("chat", b"unacknowledged", qos=1)
+        agent.until(lambda: agent.messages, what="the message")
+        agent.close()
+        reported(1)
+        customer.publish("chat", b"offline", qos=0)
+        reported(2)
+        agent = connect()
+        customer.publish("chat", b"last", qos=1)
+        agent.until(lambda: len(agent.messages) == 3, what="three messages")
+        agent.close()
+    names = {"clientid": "agent", "username": "mei", "from_clientid": "customer"}
+    expected = [("unacknowledged", 1), ("offline", 0), ("last", 1)]
+    assert reported(3) == [{"payload": payload, "qos": qos, **names} for payload, qos in expected]
 
 
 def test_too_many_open_qos_2_messages_are_a_dropped_message(sluice):

@@ -3,7 +3,7 @@ import MQTTCodec
 
 /// A scenario's steps for MQTT 5 clients, with QoS 1. The result is ``ScriptedClient/record(since:)``, with `error` if refused.
 ///
-///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain] [user=NAME] [no-keepalive]
+///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain] [user=NAME] [no-keepalive] [no-acks]
 ///                                     a session with an expiry is resumed; the will's payload is the id. With a keep
 ///                                     alive, the client leaves a frozen node after 4 s
 ///     begin-connect ID a [OPTION…]    the same without waiting for CONNACK
@@ -93,6 +93,7 @@ final class ClientSteps {
             switch (parts.first, parts.last.flatMap { UInt32($0) }) {
             case ("expiry", let seconds?): parsed.expiry = seconds
             case ("user", _) where parts.count == 2: parsed.username = parts[1]
+            case ("no-acks", nil): parsed.acknowledges = false
             case ("no-keepalive", nil): parsed.noticesSilence = false
             case ("retain", nil) where parsed.will != nil: parsed.will?.retain = true
             case ("will", nil) where parts.count == 2:

@@ -9,6 +9,7 @@ final class ScriptedClient: SimulatedClient {
         var will: WillMessage?
         var username: String?
         var noticesSilence = true
+        var acknowledges = true
     }
 
     private let options: Options
@@ -41,7 +42,8 @@ final class ScriptedClient: SimulatedClient {
         case .publish(let message):
             messages.append((message, world.now))
             let ack = AckPacket(packetIdentifier: message.packetIdentifier)
-            if message.qos != .atMostOnce { send(message.qos == .exactlyOnce ? .pubrec(ack) : .puback(ack)) }
+            guard message.qos != .atMostOnce, options.acknowledges else { return }
+            send(message.qos == .exactlyOnce ? .pubrec(ack) : .puback(ack))
         case .pubrel(let release): send(.pubcomp(AckPacket(packetIdentifier: release.packetIdentifier)))
         case .puback(let ack):
             note(ack)
