@@ -15,6 +15,7 @@ export function events() {
     "message.publish": t("Published"),
     "message.delivered": t("Delivered"),
     "message.acked": t("Acknowledged"),
+    "message.queued": t("Queued"),
     "message.dropped": t("Message dropped"),
     "delivery.dropped": t("Delivery dropped"),
     "client.connected": t("Connected"),

@@ -47,7 +47,7 @@ final class SimulatedSocket: MeshSocket {
     private var inbound: [ByteBuffer] = []
     private var inboundBytes = 0
     /// Reported after the inbound data.
-    private var end: (reason: String, isError: Bool)?
+    private var end: String?
     private var isReadScheduled = false
 
     init(process: SimulatedSockets, remote: SimulatedHost, port: Int) {
@@ -138,7 +138,7 @@ final class SimulatedSocket: MeshSocket {
             if state != .closed { delegate.readComplete() }
         }
         // A callback may have been suspended while more arrived; another read is scheduled then.
-        if let end, inbound.isEmpty, state != .closed { delegate.disconnected(end.reason, isError: end.isError) }
+        if let end, inbound.isEmpty, state != .closed { delegate.disconnected(end, isError: false) }
     }
 
     // MARK: The kernel
@@ -231,7 +231,7 @@ final class SimulatedSocket: MeshSocket {
             inboundBytes += buffer.readableBytes
             resumeReading()
         case .finish:
-            end = ("the peer closed the connection", false)
+            end = "the peer closed the connection"
             resumeReading()
         }
     }
@@ -247,7 +247,7 @@ final class SimulatedSocket: MeshSocket {
             process.tasks.enqueue { [self] in failToConnect("connection reset by peer", isRefused: false) }
         case .open:
             state = .broken
-            end = ("connection reset by peer", true)
+            end = "connection reset by peer"
             resumeReading()
         }
     }

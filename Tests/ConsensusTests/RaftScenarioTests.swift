@@ -31,6 +31,27 @@ import Testing
         #expect(group.members.values.allSatisfy { $0.machine.state.count == 1 })
     }
 
+    @Test func `Answers to old requests are not taken for lost entries`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        var old: [UInt8]?
+        group.passes = { message in
+            if message.from == 1, message.to == 2 { old = message.bytes }
+            return true
+        }
+        try group.run { old != nil }
+        let heartbeat = try #require(old)
+        group.propose(1, on: 1)
+        try group.run { group.numbers(2) == [1] }
+        let index = group[1].lastIndex
+        // As on a slow link, where they are queued between large messages.
+        group.passes = { $0.to != 2 }
+        for _ in 0..<60 {
+            group.members[2]?.node.receive(heartbeat, from: 1, name: "node1")
+            group.run(milliseconds: 50)
+        }
+        #expect(group[1].state == .leader && group[1].lastIndex == index, "the members have not changed")
+    }
+
     @Test func `An entry is acknowledged only when a majority has synced it`() throws {
         let group = try ScriptedGroup(voters: 3)
         group.stalledDisks = [1, 2]

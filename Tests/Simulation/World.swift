@@ -32,6 +32,8 @@ final class World {
     var scriptedRows: [(id: String, body: String)]?
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
+    /// The first warnings and errors that the nodes have logged, each with its node's name.
+    var warnings: [String] = []
     var reached: Set<Situation> = []
     /// The first of each check, in order.
     private(set) var violations: [Violation] = []
@@ -154,16 +156,22 @@ final class World {
     func note(_ number: UInt64) { digest = (digest ^ number ^ UInt64(now) << 20) &* 0x100_0000_01B3 }
 
     func logger(for name: String) -> Logger {
-        guard isTracing else { return Logger(label: name) { _ in SwiftLogNoOpLogHandler() } }
-        return Logger(label: name) { [runtime] in TraceLogHandler(name: $0, runtime: runtime) }
+        let handler = WorldLogHandler(name: name, world: self, logLevel: isTracing ? .info : .warning)
+        return Logger(label: name) { _ in handler }
+    }
+
+    fileprivate func log(_ line: String, level: Logger.Level, from name: String) {
+        if level >= .warning, warnings.count < 100 { warnings.append("\(name): \(line)") }
+        if isTracing { print("\(now)\t\(name)\t\(level): \(line)") }
     }
 }
 
-private struct TraceLogHandler: LogHandler {
+/// `@unchecked Sendable`: the simulation has one thread.
+private struct WorldLogHandler: LogHandler, @unchecked Sendable {
     let name: String
-    let runtime: SimulatedRuntime
+    unowned let world: World
+    var logLevel: Logger.Level
     var metadata: Logger.Metadata = [:]
-    var logLevel = Logger.Level.info
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
@@ -172,6 +180,6 @@ private struct TraceLogHandler: LogHandler {
 
     func log(event: LogEvent) {
         let fields = (event.metadata ?? [:]).map { " \($0)=\($1)" }.sorted().joined()
-        print("\(runtime.elapsed)\t\(name)\t\(event.level): \(event.message)\(fields)")
+        world.log("\(event.message)\(fields)", level: event.level, from: name)
     }
 }

@@ -1,5 +1,6 @@
 import Broker
 import Membership
+import Replication
 
 /// The node's state, with the conditions that the broker does not know of, and whether load balancers and supervisors
 /// should send clients to it.
@@ -26,6 +27,7 @@ package struct Readiness {
         if drain.hasLeft { found[.left] = Self.phrase(for: .left) }
         if drain.isDraining { found[.draining] = Self.phrase(for: .draining) }
         if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
+        if node.sessionLog?.imports.blocksCluster == true { found[.importing] = Self.phrase(for: .importing) }
         if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
         let verdict = cluster?.fitness(of: node.name)?.facts.verdict ?? FitnessVerdict()
         if found[.unfit] != nil, !verdict.faults.isEmpty {
@@ -60,7 +62,7 @@ package struct Readiness {
         case .draining: "the node's clients are being moved to other nodes"
         case .invalidRules: "its rule files have been invalid since it started, and rules.require_valid is set"
         case .isolated: "it has not reached any other node of its cluster since it started"
-        case .importing: "the sessions of a node that has joined or was upgraded are being imported"
+        case .importing: "it is importing the sessions that it had before its join or upgrade"
         case .catchingUp: "its session store is catching up with the other cores"
         case .noQuorum: "the session log is unavailable"
         case .noSpace: "the cores' disks are full"

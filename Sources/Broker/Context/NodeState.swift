@@ -24,7 +24,7 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
     case invalidRules = "invalid_rules"
     /// It has reached no other member since the start, or has lost so many cores that they may be serving without it.
     case isolated
-    /// Sessions are being imported into the session log.
+    /// It is importing its own sessions into the session log.
     case importing
     /// A core whose session store is behind, or that does not vote yet.
     case catchingUp = "catching_up"

@@ -165,7 +165,9 @@ final class Delivery {
             return drops.dropped(message, as: delivery, session: session, reason: .sessionReplaced)
         }
         let copy = publication.copy(of: message)
-        enqueue(QueuedMessage(message: copy, qos: qos, isRetained: isRetained, identifiers: identifiers), in: session)
+        let queued = QueuedMessage(message: copy, qos: qos, isRetained: isRetained, identifiers: identifiers)
+        if rules.wantsQueued, session.connection == nil { rules.messageQueued(queued, session: session) }
+        enqueue(queued, in: session)
     }
 
     /// Appends to the session's queue in memory, and drops what exceeds its limits.
@@ -199,6 +201,9 @@ final class Delivery {
     /// Sends a resumed session's unacknowledged messages in order, then its queue. [MQTT-4.4.0-1] [MQTT-4.8.2-4]
     /// [MQTT3-4.4.0-1]
     func resume(_ session: Session) {
+        if rules.wantsQueued, session.reportedMessages == nil {
+            session.reportedMessages = Set(session.messagesInMemory.map(\.message.header.id))
+        }
         session.inflight.beginResend()
         sendQueued(of: session)
     }

@@ -33,6 +33,8 @@ final class SessionTable {
     private var deadlines = Heap<Deadline>()
     /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
+    /// A connection is being closed for another one of its client.
+    private var isTakingOver = false
 
     init(
         registry: ClientRegistry, router: Router, rules: RuleStage, wills: WillPublisher,
@@ -109,7 +111,20 @@ final class SessionTable {
         }
         guard session.expiryInterval > 0 else { return terminate(session, reason: .sessionEnded) }
         if session.isPersistent { records?.clientLeft(session) }
+        if !isTakingOver { reportQueuedInMemory(of: session) }
         beginExpiry(of: session)
+    }
+
+    /// Raises `message.queued` for the messages that the client has left undelivered, unless another member gets them.
+    private func reportQueuedInMemory(of session: Session) {
+        let reported = session.reportedMessages.take() ?? []
+        guard rules.events.wantsQueued, session.endReason == nil, !session.isAbandoned, !context.isDraining else {
+            return
+        }
+        for queued in session.messagesInMemory where !reported.contains(queued.message.header.id) {
+            guard router.sharedGroup(queued.identifiers.sharedGroup)?.hasOnlineMember != true else { continue }
+            rules.events.messageQueued(queued, session: session)
+        }
     }
 
     /// An operator has subscribed a session whose client may be offline.
@@ -227,6 +242,8 @@ final class SessionTable {
         // The reason is set first, because a session with expiry 0 ends with its connection.
         if isDiscarded, session.endReason == nil { session.endReason = .cleanStart }
         context.counters.sessionsTakenOver.add(1)
+        isTakingOver = true
+        defer { isTakingOver = false }
         previous.close(reason: isDiscarded ? "discarded" : "takenover", code: .sessionTakenOver)
     }
 
@@ -301,9 +318,7 @@ final class SessionTable {
         var queue = session.queue
         session.queue = MessageQueue()
         for entry in unacknowledged where entry.position == InflightEntry.noPosition {
-            guard let message = entry.message else { continue }
-            let queued = QueuedMessage(
-                message: message, qos: entry.qos, isRetained: entry.isRetained, identifiers: entry.identifiers)
+            guard let queued = QueuedMessage(entry) else { continue }
             if entry.qos == 1, !context.isDraining { passOn(queued, of: session) } else { discard(queued, of: session) }
         }
         queue.drain { if context.isDraining { discard($0, of: session) } else { passOn($0, of: session) } }

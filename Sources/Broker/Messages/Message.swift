@@ -14,7 +14,7 @@ struct MessageTraits: BitwiseCopyable {
     var qos: UInt8
     var isRetained: Bool
     var isDuplicate = false
-    /// Republished by a rule: how many rules stand behind it.
+    /// The ``ruleCount``, and the ``queuedEventMark``. Whatever rules derive from a message inherits both.
     var hops: UInt8 = 0
     /// Goes to subscribers alone, past rules and the retained store. [EMQX rule-sql: direct_dispatch]
     var bypassesHooks = false
@@ -27,6 +27,12 @@ struct MessageTraits: BitwiseCopyable {
     /// The ``hops`` of a message that was published for a dead letter. No rule republishes it, and a row that is made from
     /// it is not forwarded as a dead letter again.
     static let deadLetterHops = UInt8.max - 1
+    /// Set in the ``hops`` of what rules derive from a `message.queued`.
+    static let queuedEventMark: UInt8 = 0x80
+
+    /// How many rules have republished it.
+    var ruleCount: UInt8 { hops & ~Self.queuedEventMark }
+    var stemsFromQueuedEvent: Bool { hops & Self.queuedEventMark != 0 && hops != Self.deadLetterHops }
 
     var hasExpiry: Bool { expiresAt != .max }
 

@@ -175,7 +175,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         retainedSync?.setServed(state.contains(.served))
         services.conditions.set([
             .discovering: state.contains(.discovering), .joining: state.contains(.joining),
-            .cutOff: state.contains(.cutOff), .importing: state.contains(.upgrading),
+            .cutOff: state.contains(.cutOff),
             .catchingUp: state.contains(.catchingUp), .noQuorum: state.contains(.unavailable),
             .noSpace: state.isSuperset(of: [.diskFull, .hasPeers]),
         ])

@@ -13,6 +13,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
     let relay: QueueRelay
     let holder: SessionHolder
     let drain: QueueDrain
+    let queuedEvents: QueuedEventReporter
     let sharedBacklogs: SharedBacklogMover
     let largeMessages = LargeMessages()
     /// Nil with `durability: none`, and on all shards but the first.
@@ -29,6 +30,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         relay = QueueRelay(logs)
         holder = SessionHolder(logs, requests: requests, sender: sender, relay: relay)
         drain = QueueDrain(logs)
+        queuedEvents = QueuedEventReporter(logs, holder: holder)
         sharedBacklogs = SharedBacklogMover(logs, holder: holder, committer: committer)
         leaderLoss = LeaderLoss(logs, holder: holder)
     }
@@ -49,6 +51,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         let state = logs.state
         gate.updateCongestion(state)
         logs.node.noteDropListeners(logs.shard.rules.events.wantsDeliveryDropped)
+        logs.writer.reportsQueued = logs.shard.rules.events.wantsQueued && !state.contains(.lacksQueuedEvents)
         if unroutedRouter != nil, gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         committer.arrangeWake(state)
     }
@@ -59,6 +62,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         holder.registerSessions()
         leaderLoss.timerTick(logs.state, isUnfit: logs.node.isUnfit)
         drain.timerTick()
+        queuedEvents.timerTick()
         relay.timerTick()
         sharedBacklogs.timerTick()
         largeMessages.sweep()

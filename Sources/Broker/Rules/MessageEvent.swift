@@ -15,6 +15,8 @@ final class MessageEvent: EventColumns {
     var failure: CheckFailure?
     /// Set only for a `delivery.dropped` that the subscriber has refused.
     var refusal: ReasonCode?
+    /// Set only for a `message.queued` of the session log.
+    var repeated: RepeatedMessages.ExactlyOnce?
     /// Of the acknowledgement, encoded.
     var acknowledgement = Bytes(start: nil, count: 0)
     /// Of a published message; see ``RuleStage/withDefinitions(_:_:)``.
@@ -127,6 +129,7 @@ final class MessageEvent: EventColumns {
         switch kind {
         case .messageDelivered: .atom("message.delivered")
         case .messageAcked: .atom("message.acked")
+        case .messageQueued: .atom("message.queued")
         case .messageDropped: .atom("message.dropped")
         case .deliveryDropped: .atom("delivery.dropped")
         case .schemaValidationFailed: .atom("schema.validation_failed")

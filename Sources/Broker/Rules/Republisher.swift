@@ -51,12 +51,13 @@ final class Republisher {
     ) throws(EvaluationError) {
         do throws(EvaluationError) {
             let hops = (message?.traits.hops ?? 0) &+ 1
-            try checkLimits(hops: hops, runner.rule)
+            let ruleCount = message?.traits.ruleCount ?? 0
+            try checkLimits(after: ruleCount, runner.rule)
             var origin = RepublishEvent()
             origin.flags = try event.value(of: .flags, in: writer.context)
             origin.publishProperties = try event.value(of: .pubProps, in: writer.context)
             // A message from the disk or another node has the rule's id as its client id.
-            if hops > 1 { origin.republishedBy = message?.publisher.map { $0.ruleID ?? $0.clientID } }
+            if ruleCount > 0 { origin.republishedBy = message?.publisher.map { $0.ruleID ?? $0.clientID } }
             let templates = writer.templates(for: runner.rule)
             guard var made = try republish.action.message(row: row, event: origin, context: templates) else {
                 runner.counters.republished[index].success.add(1)
@@ -85,11 +86,11 @@ final class Republisher {
         }
     }
 
-    private func checkLimits(hops: UInt8, _ rule: InstalledRule) throws(EvaluationError) {
-        guard hops <= rule.maxHops else {
-            throw .republish("the message has passed through \((hops - 1).counting("rule"))")
+    private func checkLimits(after ruleCount: UInt8, _ rule: InstalledRule) throws(EvaluationError) {
+        guard ruleCount < rule.maxHops else {
+            throw .republish("the message has passed through \(ruleCount.counting("rule"))")
         }
-        guard hops == 1 || deferred.hasRoomForChained else {
+        guard ruleCount == 0 || deferred.hasRoomForChained else {
             throw .republish("republished messages have already triggered \(deferred.chainedCount) others")
         }
     }
@@ -107,7 +108,7 @@ final class Republisher {
         throws(EvaluationError)
     {
         var republish = republish
-        let isChained = parent?.traits.hops ?? 0 > 0
+        let isChained = parent?.traits.ruleCount ?? 0 > 0
         if let topics {
             do throws(MessageRejection) {
                 republish.hasReservation = try topics.reserve(for: child)

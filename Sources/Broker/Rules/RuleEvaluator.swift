@@ -62,11 +62,11 @@ final class RuleEvaluator {
             record.messageID = SourceMessageID(message.id)
             if kind == .message { record.messageTime.milliseconds = message.traits.receivedAt }
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
-            if kind != .delivery, let repeated = repeats.exactlyOnce(message.id) {
+            if let repeated = kind == .delivery ? self.event.repeated : repeats.exactlyOnce(message.id) {
                 record.isExactlyOnce = true
                 record.requiredEpoch = repeated.requiredEpoch
                 // The events about a message depend on the node, and must not share the ids of its rows.
-                if kind == .message { key = repeated.key }
+                if kind != .notice { key = repeated.key }
             }
             record.isExpendable =
                 kind != .message || message.traits.qos == 0 || message.traits.isUnacknowledged

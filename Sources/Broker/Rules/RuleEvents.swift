@@ -7,6 +7,7 @@ final class RuleEvents {
     // Read on the message path: an event that no rule listens to costs this test.
     private(set) var wantsDelivered = false
     private(set) var wantsAcked = false
+    private(set) var wantsQueued = false
     private(set) var wantsDropped = false
     private(set) var wantsDeliveryDropped = false
     private(set) var wantsAuthorization = false
@@ -36,11 +37,12 @@ final class RuleEvents {
         droppedSet = sets[.messageDropped]
         wantsDelivered = sets[.messageDelivered] != nil
         wantsAcked = sets[.messageAcked] != nil
+        wantsQueued = sets[.messageQueued] != nil
         wantsDropped = droppedSet != nil
         wantsDeliveryDropped = sets[.deliveryDropped] != nil
         wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.isTopicArchive } ?? false
         wantsPing = sets[.clientPing] != nil
-        needsPublisher = wantsDelivered || wantsAcked || wantsDeliveryDropped
+        needsPublisher = wantsDelivered || wantsAcked || wantsQueued || wantsDeliveryDropped
     }
 
     /// Runs the rules that listen to an event of a client or of the node; its columns are made only for them.
@@ -91,6 +93,22 @@ final class RuleEvents {
             event.acknowledgement = properties
             run(set, kind: .messageAcked, view, delivery, session)
         }
+    }
+
+    /// A message that stems from this event raises none: each round of such a loop would multiply by the offline subscribers.
+    /// - Parameter repeated: for an event that another holder of the session may raise again.
+    func messageQueued(_ queued: QueuedMessage, session: Session, as repeated: RepeatedMessages.ExactlyOnce? = nil) {
+        defer { withExtendedLifetime(queued.message) {} }
+        var message = queued.message.view
+        guard let set = sets[.messageQueued], !isIgnored(message), !message.traits.stemsFromQueuedEvent,
+            message.traits.expiresAt > context.nowNanoseconds / 1_000_000
+        else { return }
+        message.traits.hops |= MessageTraits.queuedEventMark
+        let delivery = DeliveryTraits(
+            qos: queued.qos, isRetained: queued.isRetained, identifier: queued.identifiers.first)
+        event.repeated = repeated
+        run(set, kind: .messageQueued, message, delivery, session)
+        event.repeated = nil
     }
 
     func deliveryDropped(_ message: MessageView, as delivery: DeliveryTraits, session: Session, reason: DropReason) {

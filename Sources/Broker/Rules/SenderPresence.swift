@@ -24,7 +24,7 @@ final class SenderPresence {
         if isInResults { return leadership.since }
         // An event without a client is this node's own.
         guard let message else { return clientID.isEmpty ? .min : .max }
-        return message.traits.hops > 0 ? inherited[message.id] ?? .max : message.publisher?.presentSince ?? .max
+        return message.traits.ruleCount > 0 ? inherited[message.id] ?? .max : message.publisher?.presentSince ?? .max
     }
 
     func note(republished id: MessageID, of message: MessageView?, clientID: Bytes) {

@@ -30,19 +30,19 @@ final class StateInputs {
         in context: EvaluationContext, templates: TemplateContext
     ) throws(EvaluationError) {
         let channel = writer.channel
-        let hops = message?.traits.hops ?? 0
+        let isRepublished = message?.traits.ruleCount ?? 0 > 0
         let isAwaited = rowStore != nil && message?.traits.qos ?? 0 > 0
         if let obstacle = channel.obstacle {
             // A client's message has passed the check for a refusal, and its acknowledgement waits for the log.
-            guard isAwaited, !channel.rule.settings.skipsWhenUnavailable, hops == 0 || obstacle == .noQuorum else {
+            guard isAwaited, !channel.rule.settings.skipsWhenUnavailable, !isRepublished || obstacle == .noQuorum else {
                 throw .rejected(name: "state_unavailable", reason: obstacle.rawValue)
             }
         }
         var source = InputSource()
         source.clientID = record.clientID
         source.topic = record.topic
-        source.hops = hops
-        source.isOwn = hops > 0 && message?.publisher.map { $0.ruleID ?? $0.clientID } == channel.name.ruleID
+        source.hops = message?.traits.hops ?? 0
+        source.isOwn = isRepublished && message?.publisher.map { $0.ruleID ?? $0.clientID } == channel.name.ruleID
         if archives != 0 {
             let id = StateTraceID(high: record.messageID.high, low: record.messageID.low)
             source.trace = StateTrace(id, archives: archives)

@@ -21,6 +21,11 @@ extension QueuedMessage {
             message: retained.message, qos: retained.qos, isRetained: true, identifiers: SubscriptionIdentifiers())
         identifiers.add(retained.identifier)
     }
+
+    init?(_ entry: InflightEntry) {
+        guard let message = entry.message else { return nil }
+        self.init(message: message, qos: entry.qos, isRetained: entry.isRetained, identifiers: entry.identifiers)
+    }
 }
 
 /// A session's queued messages: bounded in messages and bytes, oldest dropped first.
@@ -82,6 +87,11 @@ struct MessageQueue {
     func contains(_ id: MessageID) -> Bool {
         acknowledgedEntries.contains { $0.message.message.header.id == id }
             || unacknowledgedEntries.contains { $0.message.message.header.id == id }
+    }
+
+    /// Oldest first.
+    var messages: [QueuedMessage] {
+        (unacknowledgedEntries + acknowledgedEntries).sorted { $0.number < $1.number }.map(\.message)
     }
 
     var firstUnacknowledged: QueuedMessage? { unacknowledgedEntries.first?.message }

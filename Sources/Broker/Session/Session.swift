@@ -45,6 +45,8 @@ final class Session: @unchecked Sendable {
     var leavingWill: Will?
     var inflight = InflightWindow()
     var queue = MessageQueue()
+    /// Those of ``messagesInMemory`` that had raised `message.queued` when the client connected. Nil once it has left.
+    var reportedMessages: Set<MessageID>?
     var retainedBacklog = RetainedBacklog()
     /// Subscriptions that asked for more of them while too many waited.
     var retainedRequests: Deque<Subscription> = []
@@ -125,6 +127,12 @@ final class Session: @unchecked Sendable {
     var hasWaiting: Bool {
         !queue.isEmpty || !retainedBacklog.isEmpty || !retainedRequests.isEmpty
             || isPersistent && registration?.hasWaiting == true
+    }
+
+    /// The unacknowledged and queued messages that are not in the session log, oldest first.
+    var messagesInMemory: [QueuedMessage] {
+        inflight.unacknowledged.filter { $0.position == InflightEntry.noPosition }.compactMap { QueuedMessage($0) }
+            + queue.messages
     }
 
     /// Whether one more QoS 1 or 2 message may be in flight. [MQTT-3.3.4-9] [MQTT-4.9.0-1] [MQTT-4.9.0-2] [MQTT-4.9.0-3]

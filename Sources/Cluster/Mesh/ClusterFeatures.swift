@@ -23,4 +23,6 @@ package enum ClusterFeatures {
     package static let intents: UInt32 = 8
     /// The state has secrets, and nodes replace `${secret:…}` in rules.
     package static let secrets: UInt32 = 9
+    /// Rules know `$events/message_queued`, and the session log records which messages have had it.
+    package static let queuedEvents: UInt32 = 9
 }

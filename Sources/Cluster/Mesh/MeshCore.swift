@@ -58,7 +58,7 @@ final class MeshCore: @unchecked Sendable {
     private(set) var hasStarted = false
     var isStopped = false
     var lastTick = NIODeadline.distantPast
-    private var complaints: [MeshRefusal: NIODeadline] = [:]
+    private var loggedAt: [String: NIODeadline] = [:]
 
     init(_ options: MeshOptions, sockets: any MeshSockets, runtime: any Runtime, logger: Logger) {
         self.options = options
@@ -107,19 +107,32 @@ final class MeshCore: @unchecked Sendable {
 
     func handler(of method: MeshMethod) -> Handler? { handlers.withLock { $0[method] } }
 
-    /// Says in the log why somebody was turned away; not more than once in ten seconds for each reason.
+    /// Logs why a connection was refused.
     func complain(_ refusal: MeshRefusal, _ text: String, from address: String) {
-        let now = loop.now
-        if let last = complaints[refusal], now - last < .seconds(10) { return }
-        complaints[refusal] = now
-        // A node that has just been let in knows it before the others do.
-        var metadata: Logger.Metadata = [
-            "peer.address": "\(address)", "reason": "\(refusal.explanation)", "detail": "\(text)",
-        ]
+        var metadata: Logger.Metadata = ["peer.address": "\(address)", "reason": "\(refusal.explanation)"]
+        if text != refusal.explanation { metadata["detail"] = "\(text)" }
         if refusal == .version { metadata["next"] = "\(refusal.remedy)" }
+        guard mayLog(refusal.explanation) else { return }
         logger.log(
-            level: refusal == .unknown ? .info : .warning, "A connection from another node was refused.",
+            level: refusal.isTransient ? .info : .warning, "A connection from another node was refused.",
             metadata: metadata)
+    }
+
+    /// Logs a handshake that the other end did not finish. A node that stops closes its handshakes, and so does a TCP probe.
+    func noteUnfinishedHandshake(_ reason: String, isTimeout: Bool, from address: String) {
+        guard mayLog(reason) else { return }
+        logger.log(
+            level: isTimeout ? .warning : .info, "A connection to the cluster port did not finish its handshake.",
+            metadata: ["peer.address": "\(address)", "reason": "\(reason)"])
+    }
+
+    /// Once in ten seconds for each reason.
+    private func mayLog(_ reason: String) -> Bool {
+        let now = loop.now
+        loggedAt = loggedAt.filter { now - $0.value < .seconds(10) }
+        guard loggedAt[reason] == nil else { return false }
+        loggedAt[reason] = now
+        return true
     }
 
     // MARK: Connections before they have proven anything

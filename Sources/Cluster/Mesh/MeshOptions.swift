@@ -112,7 +112,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     case unexpectedName = 13
     case notServed = 14
     case full = 15
-    /// Not in the words of this protocol, or not in time.
+    /// Not in the words of this protocol.
     case malformed = 16
 
     /// Said by a node that has proven the cookie: the two are not of one cluster (any more).
@@ -122,6 +122,10 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         default: false
         }
     }
+
+    /// Ordinary joins and restarts cause it: the nodes learn of a new member at different moments, and a node accepts a log's
+    /// streams only once it has opened that log.
+    var isTransient: Bool { [.unknown, .otherID, .notServed].contains(self) }
 
     /// The cluster goes on without this node, whatever others in its place say: it may not go on with them.
     package var excludes: Bool { self == .removed || self == .oldEpoch }

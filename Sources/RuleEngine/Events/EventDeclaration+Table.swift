@@ -41,16 +41,20 @@ extension EventDeclaration {
             EventColumn("qos", .integer, "The QoS at which it was published."),
         ] + content
 
-    private static let delivered =
-        [
+    private static let delivered = delivery(isConnected: true)
+
+    private static func delivery(isConnected: Bool) -> [EventColumn] {
+        let address = isConnected ? "The receiver's address" : "The receiver's last address"
+        return [
             identity, EventColumn("from_clientid", .text, optional: true, "The publisher's client id."),
             EventColumn("from_username", .text, optional: true, "The publisher's user name."),
             EventColumn("clientid", .text, "The receiver's client id."),
             EventColumn("username", .text, optional: true, "The receiver's user name."),
-            EventColumn("peerhost", .text, "The receiver's address."),
-            EventColumn("peername", .text, "The receiver's address and port."),
+            EventColumn("peerhost", .text, optional: !isConnected, "\(address)."),
+            EventColumn("peername", .text, optional: !isConnected, "\(address) and port."),
             EventColumn("qos", .integer, "The QoS of the delivery."),
         ] + content
+    }
 
     private static let messages = [
         EventDeclaration(
@@ -64,6 +68,10 @@ extension EventDeclaration {
             .messageAcked, ["$events/message_acked", "$events/message/acked"],
             "A subscriber acknowledged a message: by PUBACK (QoS 1) or PUBREC (QoS 2).",
             delivered + [EventColumn("puback_props", .object, "The acknowledgement's properties.")]),
+        EventDeclaration(
+            .messageQueued, ["$events/message_queued", "$events/message/queued"],
+            "A message is queued for a persistent session whose client is offline; once for each such subscriber.",
+            delivery(isConnected: false)),
         EventDeclaration(
             .messageDropped, ["$events/message_dropped", "$events/message/dropped"],
             "A message had no subscribers or was refused, or its copy for another node was dropped.",

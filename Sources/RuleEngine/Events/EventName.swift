@@ -4,6 +4,7 @@ package enum EventName: String, Sendable, CaseIterable {
     case messagePublish = "message.publish"
     case messageDelivered = "message.delivered"
     case messageAcked = "message.acked"
+    case messageQueued = "message.queued"
     case messageDropped = "message.dropped"
     case deliveryDropped = "delivery.dropped"
     case schemaValidationFailed = "schema.validation_failed"

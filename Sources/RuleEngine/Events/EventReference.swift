@@ -18,7 +18,8 @@ package enum EventReference {
         SELECT clientid, reason FROM "$events/client_disconnected" WHERE reason != 'normal'
         ```
 
-        An event that no rule listens to is not generated. The names and columns are EMQX's; both spellings of a name are equivalent.
+        An event that no rule listens to is not generated. The names and columns are EMQX's, except
+        [`message.queued`](../guide/durability.md#offline-subscribers), which EMQX lacks; both spellings of a name are equivalent.
 
         * **Wildcards** select every event with a matching spelling: `$events/#` is every event, `$events/session/+` both session
           events, `$events/+` all that have a one-level spelling. They never match publishes. EMQX supports them since 5.10.

@@ -36,6 +36,10 @@ import Testing
             "id from_clientid from_username clientid username payload peerhost peername topic qos flags pub_props puback_props publish_received_at"
         ),
         (
+            .messageQueued,
+            "id from_clientid from_username clientid username payload peerhost peername topic qos flags pub_props publish_received_at"
+        ),
+        (
             .messageDropped,
             "id reason clientid username payload peerhost peername topic qos flags pub_props publish_received_at"
         ),

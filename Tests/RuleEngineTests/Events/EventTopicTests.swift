@@ -43,7 +43,7 @@ import Testing
         ("$events/client/#", [.clientConnected, .clientDisconnected, .clientConnack, .clientPing]),
         ("$events/auth/+", [.clientCheckAuthnComplete, .clientCheckAuthzComplete]),
         ("$events/session/#", [.sessionSubscribed, .sessionUnsubscribed]),
-        ("$events/message/+", [.messageDelivered, .messageAcked, .messageDropped, .deliveryDropped]),
+        ("$events/message/+", [.messageDelivered, .messageAcked, .messageQueued, .messageDropped, .deliveryDropped]),
         ("$events/sys/+", [.alarmActivated, .alarmDeactivated]),
         ("$events/schema_validation/+", [.schemaValidationFailed]),
         ("$events/+/connected", [.clientConnected]),

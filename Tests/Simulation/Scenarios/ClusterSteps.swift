@@ -9,12 +9,18 @@ import Membership
 ///     settle                          heals and starts everything, joins all nodes, and waits until they agree
 ///     members a b | voters a b | votes 7      what the largest cluster with a quorum must show
 ///     leader x y z | log-leader x y z         names that cluster's leader, or its session log's, `$x`, and its other cores `$y`, `$z`
+///     watch a b                       from here on, records when one of them stops being ready while it runs
+///     troubles                        has those moments as `unready`, and all nodes' warnings and errors as `warnings`
 final class ClusterSteps {
     /// Node labels by variable.
     private(set) var variables: [String: String] = [:]
     private let world: World
+    private let watch: ReadinessWatch
 
-    init(in world: World) { self.world = world }
+    init(in world: World) {
+        self.world = world
+        watch = ReadinessWatch(in: world)
+    }
 
     /// - Returns: nil if it is no such step.
     func run(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue? {
@@ -27,6 +33,12 @@ final class ClusterSteps {
         case ("votes", 1): try world.expect(["\(labels { $0.part == "voter" }.count)"], words)
         case ("leader", 1...): try name(words) { $0.leader }
         case ("log-leader", 1...): try name(words) { $0.sessionLog?.part == "leader" }
+        case ("watch", 1...): try words.map(world.node(labelled:)).forEach(watch.add)
+        case ("troubles", 0):
+            return [
+                "unready": .array(watch.lapses.map(JSONValue.string)),
+                "warnings": .array(world.warnings.map(JSONValue.string)),
+            ]
         default: return nil
         }
         return .null

@@ -24,9 +24,6 @@ final class SimulatedRuntime: Runtime, @unchecked Sendable {
         set { scheduler.setFrozen(newValue, group) }
     }
 
-    /// Milliseconds since the start of the simulation.
-    var elapsed: Int64 { scheduler.now }
-
     func kill() { scheduler.kill(group) }
 
     func spawn(_ body: @escaping () -> Void) { scheduler.spawn(in: group, body) }

@@ -222,7 +222,8 @@ package final class RunningCluster: Sendable {
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: start + Self.absenceMilliseconds)
         guard !missing.isEmpty else { return }
-        logger.warning(
+        // They may only be starting later. An alarm follows if they stay down.
+        logger.notice(
             "Some members are unreachable.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
     }

@@ -45,7 +45,7 @@ struct JoinProgress {
         }
         if !log.imports.pending.isEmpty {
             notes.append(
-                "it is still importing its own sessions; keep it running until it logs \"Sessions were imported\"")
+                "it is still importing its own sessions; keep it running until sluice ctl status shows it as ready")
         }
         return notes
     }

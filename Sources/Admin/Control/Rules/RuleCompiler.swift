@@ -1,5 +1,6 @@
 import ConfigSchema
 import Membership
+import Mesh
 import RuleFiles
 import RuleTools
 import Synchronization
@@ -28,6 +29,7 @@ final class RuleCompiler: Sendable {
         var load = RuleFileLoader.LoadOptions(
             environment: environment, nodeName: options.nodeName, dataDirectory: options.sinks.dataDirectory)
         load.secrets = secrets(in: state)
+        load.nodeWithoutQueuedEvent = state.member(lacking: ClusterFeatures.queuedEvents)
         for (id, action) in state.rules.objects where id.hasPrefix("action:") && action.owner != options.nodeName {
             load.actionsElsewhere[String(id.dropFirst(7))] =
                 action.owner == RuleOwner.api
@@ -117,5 +119,13 @@ final class RuleCompiler: Sendable {
 
     private final class ReadFiles: Sendable {
         let byPath = Mutex<[String: [UInt8]]>([:])
+    }
+}
+
+extension MetaState {
+    /// A member that keeps the cluster below a feature level. Once the cluster has the level, a member that restarts below
+    /// it must not stop the rules of all nodes.
+    func member(lacking level: UInt32) -> String? {
+        featureLevel < level ? members.values.filter { $0.featureLevel < level }.map(\.name).min() : nil
     }
 }

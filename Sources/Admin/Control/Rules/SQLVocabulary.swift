@@ -44,6 +44,7 @@ package enum SQLVocabulary {
         case .messagePublish: "Message published"
         case .messageDelivered: "Message delivered"
         case .messageAcked: "Message acknowledged"
+        case .messageQueued: "Message queued"
         case .messageDropped: "Message dropped"
         case .deliveryDropped: "Delivery dropped"
         case .schemaValidationFailed: "Schema validation failed"

@@ -13,11 +13,8 @@ struct SecretResolver {
     /// standalone node, and until a new cluster has received it.
     func source(in state: MetaState) -> SecretSource {
         guard let local else { return .placeholders(except: [:]) }
-        // Such a node would take the reference for plain text, and send that. Once the cluster has the level, a member
-        // that restarts below it must not stop the actions of all nodes.
-        if state.featureLevel < ClusterFeatures.secrets,
-            let old = state.members.values.filter({ $0.featureLevel < ClusterFeatures.secrets }).map(\.name).min()
-        {
+        // Such a node would take the reference for plain text, and send that.
+        if let old = state.member(lacking: ClusterFeatures.secrets) {
             return .refused(
                 reason: "${secret:…} needs feature level \(ClusterFeatures.secrets), which \(old) does not have",
                 hint: "upgrade all nodes and remove cluster.feature_level; until then, use ${env:NAME}")

@@ -39,8 +39,8 @@ struct SubscriberSteps {
 
     private var recorded: [Step] {
         var seen: Set<[String]> = []
-        // Two archives may have the same event.
-        return rows.messages.filter { !$0.isArrival }.map(step).filter {
+        // Two archives may have the same event. Whether the message is still queued is among the holders' steps.
+        return rows.messages.filter { !$0.isArrival && $0.event != "message.queued" }.map(step).filter {
             seen.insert(["\($0.time ?? 0)", $0.node, $0.subject, $0.outcome]).inserted
         }
     }

@@ -16,6 +16,8 @@ final class CommandWriter {
     private(set) var lastBatch: UInt64 = 0
     /// See ``Publish/epoch``.
     var flowEpoch: UInt64 = 0
+    /// See ``Publish/reportsQueued``.
+    var reportsQueued = false
     /// The batch makes a message count as handled, so it must not precede the message's rows in the node's own WAL.
     var followsWAL = false
 
@@ -111,6 +113,7 @@ final class CommandWriter {
             hasClient: message.traits.publisherID != 0,
             settings: context.settings)
         publish.epoch = flowEpoch
+        publish.reportsQueued = reportsQueued
         guard let group else { return append(publish, on: message.topic, isShared: false) }
         (publish.choice, publish.turn) = choice(in: group, for: message)
         return group.name.withUnsafeBytes { name in

@@ -41,6 +41,10 @@ struct EventDispatcher {
                 shard.counters.storageLost.add(1)
                 return side.sender.acknowledged(position, of: held)
             }
+            guard session.connection != nil else {
+                return side.queuedEvents.receive(
+                    fed, note, position: position, connection: connection, for: session, held)
+            }
             side.sender.receive(fed.queued(note), position: position, connection: connection, for: session, held)
         case .counts(let epoch, let unfed, let enqueued, let dropped):
             if dropped > 0 { shard.drops.droppedInLog(Int(dropped), of: holder.sessions[epoch]) }

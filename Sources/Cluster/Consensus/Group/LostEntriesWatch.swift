@@ -7,7 +7,7 @@ struct LostEntriesWatch {
     private static let minMilliseconds: Int64 = 1000
 
     private var term: UInt64 = 0
-    /// By member, its latest run of answers that lack acknowledged entries.
+    /// By member, its latest run of answers that lack acknowledged entries. A run begins with the rejection of such an entry.
     private var runs: [UInt64: (since: Int64, answers: Int)] = [:]
 
     /// Call it before the core gets the answer.
@@ -21,10 +21,12 @@ struct LostEntriesWatch {
             if !runs.isEmpty { runs[id] = nil }
             return false
         }
+        // A success only repeats its request's index, and on a slow link old requests keep arriving for seconds.
+        guard runs[id] != nil || answer.rejected >= match else { return false }
         var run = runs[id] ?? (core.now, 0)
         run.answers += 1
         let isCertain = run.answers >= Self.minAnswers && core.now - run.since >= Self.minMilliseconds
-        runs[id] = isCertain ? nil : run
+        runs[id] = isCertain ? (core.now, 0) : run
         return isCertain
     }
 }

@@ -34,7 +34,8 @@ struct ReplicantShutdown {
                     metadata: ["reason": "\(reason)"])
             case let failure?:
                 try context.storage.keep(own)
-                logger.warning("The replicant stays in the member list.", metadata: ["error": "\(failure)"])
+                // As when the whole cluster stops.
+                logger.notice("The replicant stays in the member list.", metadata: ["error": "\(failure)"])
             }
         } catch { logger.error("Cannot write the node's identity.", metadata: ["error": "\(error)"]) }
     }

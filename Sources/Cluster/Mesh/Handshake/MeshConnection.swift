@@ -86,7 +86,7 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
                     core.options.handshakeMilliseconds,
                     isDialer ? max(1000, core.options.failureMilliseconds / 2) : .max)))
         timeout = core.loop.scheduleTask(in: limit) { [weak self] in
-            self?.fail(.malformed, "the handshake timed out", counts: \.timedOut)
+            self?.fail(nil, "the handshake timed out", counts: \.timedOut)
         }
         if !isDialer { core.opened(self) }
     }
@@ -143,6 +143,7 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
     }
 
     /// Ends a handshake, or a connection that has failed.
+    /// - Parameter refusal: nil if nothing that the other end has sent was wrong.
     func fail(
         _ refusal: MeshRefusal?, _ text: String, counts counter: WritableKeyPath<MeshCounters.Refused, Int>
     ) {
@@ -155,7 +156,12 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
             finish(.failure(DialFailure(refusal: refusal == .malformed ? nil : refusal, text: text)))
         } else {
             core.counters.refused[keyPath: counter] += 1
-            core.complain(refusal ?? .malformed, text, from: remoteAddress)
+            if let refusal {
+                core.complain(refusal, text, from: remoteAddress)
+            } else {
+                core.noteUnfinishedHandshake(
+                    text, isTimeout: counter == \MeshCounters.Refused.timedOut, from: remoteAddress)
+            }
         }
         end(text)
     }

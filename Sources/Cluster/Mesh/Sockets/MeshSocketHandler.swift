@@ -81,6 +81,6 @@ final class MeshSocketHandler: ChannelDuplexHandler, MeshSocket {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        delegate.disconnected(channelErrorText(error), isError: true)
+        delegate.disconnected(channelErrorText(error), isError: !(error is IOError))
     }
 }

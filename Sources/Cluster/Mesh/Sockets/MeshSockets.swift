@@ -58,5 +58,6 @@ package protocol MeshSocketDelegate: AnyObject {
     func writabilityChanged()
 
     /// May be called more than once, also after ``MeshSocket/close()``.
+    /// - Parameter isError: TLS has failed. A reset only ends the connection.
     func disconnected(_ reason: String, isError: Bool)
 }

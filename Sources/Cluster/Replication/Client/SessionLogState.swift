@@ -40,6 +40,8 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let lacksFlowCommands = SessionLogState(rawValue: 1 << 25)
     /// The cluster has ``ClusterFeatures/partitions``.
     static let knowsPartitions = SessionLogState(rawValue: 1 << 26)
+    /// The cluster may be below ``ClusterFeatures/queuedEvents``.
+    package static let lacksQueuedEvents = SessionLogState(rawValue: 1 << 31)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.

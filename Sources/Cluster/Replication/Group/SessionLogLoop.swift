@@ -39,7 +39,7 @@ final class SessionLogLoop {
         self.service = service
         waiter = LogWaiter { [inbox = service.inbox] in inbox.wake() }
         catchUp = service.cluster.map { CatchUp(service.folder, cluster: $0, logger: service.logger) }
-        try folder.recoverReplacement()
+        try folder.recover()
         guard service.cluster == nil || folder.exists(folder.store) else { return }
         let machine = try openReplica().machine
         service.client.seed(machine.filters)
@@ -224,7 +224,11 @@ final class SessionLogLoop {
     private func setAsideForImport(_ replica: SessionReplica) throws(StorageError) {
         let position = replica.machine.position
         guard !position.isReplicated, position.sequence > 0 else { return }
-        try replica.replaceStore(movingTo: folder.makeImportPath())
+        // An import would make the cluster's publishers wait.
+        let isEmpty = SessionExport.isEmpty(replica.machine)
+        let path = folder.makeImportPath()
+        try replica.replaceStore(movingTo: path)
+        if isEmpty { try folder.remove(path) }
     }
 
     private func becomeLone() throws {

@@ -9,6 +9,7 @@ struct LoneStoreImport: ImportSource {
 
     var name: String { path }
     var blocksCluster: Bool { true }
+    var isUpgrade: Bool { false }
     var awaitedNode: String? { nil }
 
     /// The number that ends the folder's name.

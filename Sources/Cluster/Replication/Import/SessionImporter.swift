@@ -10,6 +10,8 @@ package protocol ImportSource: Sendable {
     var name: String { get }
     /// Clients and publishers of the whole cluster wait for it.
     var blocksCluster: Bool { get }
+    /// An earlier version has left it. The operator then waits for the end of the import in the log output.
+    var isUpgrade: Bool { get }
     /// The node whose upgrade has to come first; nil for none.
     var awaitedNode: String? { get }
     /// The same at each attempt, and for no other source.
@@ -18,6 +20,10 @@ package protocol ImportSource: Sendable {
     func export(_ emit: SessionExport.Emit) throws(StorageError)
     /// The log has it all.
     func delete() throws(StorageError)
+}
+
+extension ImportSource {
+    package var isUpgrade: Bool { true }
 }
 
 /// Sends ``ImportSource``s to the log, in a background task that runs while there are any. An interrupted import is sent again
@@ -38,6 +44,8 @@ package final class SessionImporter: Sendable {
         var task: (any BackgroundTask)?
         var isRunning = false
         var isStopped = false
+
+        var blocksCluster: Bool { sources.contains { $0.blocksCluster && retries[$0.name] == nil } }
     }
 
     private let client: SessionLogClient
@@ -53,6 +61,9 @@ package final class SessionImporter: Sendable {
 
     /// Messages that wait for another node's upgrade, and the other sources that are not done.
     package var pending: [String] { state.withLock { $0.sources.map(\.name) } }
+
+    /// The cluster is waiting for this node's sessions.
+    package var blocksCluster: Bool { state.withLock { $0.blocksCluster } }
 
     package func add(_ source: any ImportSource) {
         state.withLock { state in
@@ -105,7 +116,7 @@ package final class SessionImporter: Sendable {
                 state.sources.removeAll { $0.name == source.name }
                 state.retries[source.name] = nil
             }
-            let isUpgrading = state.sources.contains { $0.blocksCluster && state.retries[$0.name] == nil }
+            let isUpgrading = state.blocksCluster
             client.setReport { $0.isUpgrading = isUpgrading }
         }
     }
@@ -120,6 +131,7 @@ package final class SessionImporter: Sendable {
     private func send(_ source: any ImportSource) throws(StorageError) {
         let (id, generation, commands) = (try source.identify(), client.generation, OutputBuffer())
         var (steps, loggedAt) = (UInt64(0), runtime.now)
+        var endLevel: Logger.Level = source.isUpgrade ? .warning : .notice
         func submit(leaving bytes: Int) throws(StorageError) {
             if !commands.isEmpty { client.submit(commands, completion: nil) }
             commands.removeAll()
@@ -137,6 +149,7 @@ package final class SessionImporter: Sendable {
             try submit(leaving: Self.maxUnconfirmedBytes)
             guard runtime.now - loggedAt >= Self.progressInterval else { return }
             loggedAt = runtime.now
+            endLevel = .warning
             logger.warning(
                 "Importing sessions.", metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
         }
@@ -144,8 +157,9 @@ package final class SessionImporter: Sendable {
         if steps > 0 {
             Command.importEnd(source: id).append(to: commands)
             try submit(leaving: 0)
-            logger.warning(
-                "Sessions were imported.", metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
+            logger.log(
+                level: endLevel, "Sessions were imported.",
+                metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
         }
         try source.delete()
     }

@@ -3,7 +3,7 @@ import Sessions
 import Storage
 
 /// Sends the holders their grants, and the messages in their sessions' windows: at once as they are queued, or read back
-/// from the store. Confined to the log's thread.
+/// from the store. An offline session's window is its unreported messages. Confined to the log's thread.
 final class SessionFeeder {
     /// Bytes on their way to a node, above which its dropped messages are only counted.
     private static let maxDroppedBacklog = 16 << 20
@@ -56,6 +56,16 @@ final class SessionFeeder {
         unreadable.sessions = [:]
     }
 
+    /// Whether the holder is fed messages only to raise their events. It keeps none of them.
+    private static func isReporting(_ session: SessionState) -> Bool {
+        !session.status.isOnline && session.firstUnreported != nil
+    }
+
+    /// Where the feed continues.
+    private static func nextPosition(of session: SessionState) -> UInt64 {
+        session.status.isOnline ? session.feed.next : max(session.feed.next, session.firstUnreported ?? 0)
+    }
+
     // MARK: While entries are applied
 
     func queued(
@@ -63,13 +73,17 @@ final class SessionFeeder {
         to node: NodeConnection
     ) {
         let count = session.queue.count
-        let isNext = count == 1 || session.queue[count - 2].position < session.feed.next
+        let isNext = count == 1 || session.queue[count - 2].position < Self.nextPosition(of: session)
         if isNext, session.status.isOnline, count <= session.status.window,
             count == 1 || session.queue.bytes <= node.maxWindowBytes,
             session.endReason == nil, !node.isCongested, node.knows(session.epoch)
         {
             node.add(body: body, number: bodyNumber, for: session.status.shard)
             return feed(session, position: position, note, to: node)
+        }
+        if isNext, Self.isReporting(session), !node.isCongested, node.knows(session.epoch) {
+            node.add(body: body, number: bodyNumber, for: session.status.shard)
+            feed(session, position: position, note, to: node)
         }
         session.feed.enqueued &+= 1
         schedule(session)
@@ -140,13 +154,16 @@ final class SessionFeeder {
 
     /// - Returns: false if it has to be tried again.
     private func fillWindow(of session: SessionState, on node: NodeConnection) -> Bool {
-        let fed = session.queue.count(below: session.feed.next)
-        guard fed < session.windowCount, let stored = session.stored else { return true }
-        var bytes = session.queue.bytes > node.maxWindowBytes ? session.queue.bytes(ofFirst: fed) : 0
+        let next = Self.nextPosition(of: session)
+        let fed = session.queue.count(below: next)
+        let isReporting = Self.isReporting(session)
+        let end = isReporting ? session.queue.count : session.windowCount
+        guard fed < end, let stored = session.stored else { return true }
+        var bytes = !isReporting && session.queue.bytes > node.maxWindowBytes ? session.queue.bytes(ofFirst: fed) : 0
         guard bytes < node.maxWindowBytes else { return true }
         guard mayRead, !node.isCongested else { return false }
         var isCut = false
-        let outcome = reader.read(stored, from: session.feed.next, limit: session.windowCount - fed) { message in
+        let outcome = reader.read(stored, from: next, limit: end - fed) { message in
             node.add(body: message.body, number: 0, for: session.status.shard)
             feed(session, position: message.position, QueueNote(rawValue: message.note), to: node)
             bytes += message.body.count

@@ -10,6 +10,7 @@ import Storage
 ///     replaced/    this core's store, while the copy takes its place
 ///     import-ID/   a lone node's store, until the cluster that it joined has imported it
 ///     former/      the store of the last cluster that the node left
+///     trash-NAME/  one of these, while it is deleted
 struct SessionFolder: Sendable {
     let path: String
     let files: any FileOperations
@@ -60,8 +61,9 @@ struct SessionFolder: Sendable {
 
     func make(_ directory: String) throws(StorageError) { try files.createDirectory(directory) }
 
-    /// Completes or undoes the replacement of the store that a crash has interrupted.
-    func recoverReplacement() throws(StorageError) {
+    /// Completes the deletions that a crash has interrupted, and completes or undoes a replacement of the store.
+    func recover() throws(StorageError) {
+        for trash in entries(withPrefix: "trash") { try removeTree(trash) }
         guard exists(replaced) else { return }
         if exists(store) { try remove(replaced) } else { try move(replaced, to: store) }
     }
@@ -74,9 +76,10 @@ struct SessionFolder: Sendable {
         try files.renameFile(directory, to: target)
     }
 
-    /// Renames the directory first, so that a crash leaves it whole or not at all.
+    /// Renames the directory first, so that a crash leaves it whole or not at all. Threads may remove different
+    /// directories at the same time.
     func remove(_ directory: String) throws(StorageError) {
-        let trash = path + "/trash"
+        let trash = path + "/trash-" + (directory.split(separator: "/").last ?? "")
         if exists(trash) { try removeTree(trash) }
         guard exists(directory) else { return }
         try files.renameFile(directory, to: trash)

@@ -29,6 +29,8 @@ package enum Command {
     case received(epoch: UInt64, identifier: UInt16, position: UInt64)
     case completed(epoch: UInt64, identifier: UInt16)
     case publish(Publish)
+    /// Advances ``SessionState/firstUnreported``; `.max` clears it. From feature level 9 on.
+    case reported(epoch: UInt64, below: UInt64)
     /// Queues a retained message for a new subscription.
     case enqueue(epoch: UInt64, qos: UInt8, identifier: UInt32, body: Bytes)
     /// A change of the retained messages, which every core passes to its node.
@@ -103,6 +105,9 @@ package enum Command {
         case .publish(let publish):
             buffer.append(13 as UInt8)
             publish.append(to: buffer)
+        case .reported(let epoch, let position):
+            begin(32, epoch)
+            buffer.append(littleEndian: position)
         case .enqueue(let epoch, let qos, let identifier, let body):
             begin(14, epoch)
             buffer.append(qos)
@@ -168,6 +173,7 @@ package enum Command {
         case 23: self = .importDelayed(key: input.counted(), value: input.counted())
         case HolderCondition.kind: self = .ifHeld(epoch: input.integer())
         case 25: self = .beginNumberedFlow(epoch: input.integer(), number: input.integer())
+        case 32: self = .reported(epoch: input.integer(), below: input.integer())
         default: return nil
         }
         if input.hasFailed { return nil }

@@ -21,6 +21,8 @@ package struct Publish {
     package var qos: UInt8
     package var isRetained = false
     package var upgradesQoS = false
+    /// A rule listens to `message.queued`; see ``SessionState/firstUnreported``. From feature level 9 on.
+    package var reportsQueued = false
     package var maxMessages = UInt32.max
     package var maxBytes = UInt64.max
     /// For a QoS 2 message of a persistent session, its epoch: a node that has lost the session publishes nothing, since
@@ -44,6 +46,7 @@ package struct Publish {
         static let retained: UInt8 = 4
         static let upgrades: UInt8 = 8
         static let extras: UInt8 = 16
+        static let reportsQueued: UInt8 = 32
     }
 
     init(_ input: inout StoredReader) {
@@ -55,6 +58,7 @@ package struct Publish {
         self.init(body: body, topic: range(), client: range(), qos: 0)
         let flags = input.byte()
         (qos, isRetained, upgradesQoS) = (flags & 3, flags & Flag.retained != 0, flags & Flag.upgrades != 0)
+        reportsQueued = flags & Flag.reportsQueued != 0
         (maxMessages, maxBytes) = (input.integer(), input.integer())
         guard flags & Flag.extras != 0 else { return }
         (epoch, origin, turn) = (input.integer(), input.integer(), input.integer())
@@ -74,6 +78,7 @@ package struct Publish {
         var flags = qos & 3
         if isRetained { flags |= Flag.retained }
         if upgradesQoS { flags |= Flag.upgrades }
+        if reportsQueued { flags |= Flag.reportsQueued }
         if hasExtras { flags |= Flag.extras }
         buffer.append(flags)
         buffer.append(littleEndian: maxMessages)

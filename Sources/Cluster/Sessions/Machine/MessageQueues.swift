@@ -21,6 +21,7 @@ final class MessageQueues {
         state.subscriptions.match(publish, into: &matches)
         matches.removeAll { publish.grantedQoS($0.qos) == 0 }
         guard !matches.isEmpty else { return }
+        if publish.reportsQueued { for match in matches { try beginReporting(match.session) } }
         let mayCopy = matches.count(where: \.needsCopy) * publish.body.count <= Self.maxCopiedBytes
         try beginMessage(publish.body)
         for match in matches where !(match.needsCopy && mayCopy) {
@@ -46,6 +47,7 @@ final class MessageQueues {
             state.observer?.foundNoMember(publish, from: run)
             return
         }
+        if publish.reportsQueued { try beginReporting(member.session) }
         try enqueue(
             publish.body, in: member.session, qos: publish.grantedQoS(member.qos),
             isRetained: member.retainAsPublished && publish.isRetained,
@@ -77,6 +79,20 @@ final class MessageQueues {
         guard remove(positions, from: session) else { return }
         if session.endReason != nil, session.queue.isEmpty { return try SessionTable(state: state).delete(session) }
         state.observer?.acknowledged(session)
+    }
+
+    func markReported(below position: UInt64, of session: SessionState) throws(StorageError) {
+        guard let first = session.firstUnreported, position > first else { return }
+        session.firstUnreported = position == .max ? nil : position
+        try state.save(session)
+        state.observer?.acknowledged(session)
+    }
+
+    /// Messages that were queued before there was a rule raise no event.
+    private func beginReporting(_ session: SessionState) throws(StorageError) {
+        guard session.firstUnreported == nil else { return }
+        session.firstUnreported = session.stored?.nextPosition
+        try state.save(session)
     }
 
     private func beginMessage(_ body: Bytes) throws(StorageError) {

@@ -52,6 +52,11 @@ package enum SessionExport {
         }
     }
 
+    /// Whether the export would have no command. False also if the store cannot be read, which the export then reports.
+    package static func isEmpty(_ machine: SessionMachine) -> Bool {
+        (try? run(machine) { _ throws(StorageError) in throw .backlog }) != nil
+    }
+
     /// Reads a queue that nobody changes. Damaged messages are skipped; the store reports them.
     package static func forEachMessage(
         in queue: StoredQueue, of store: DurableStore, _ body: (StoredMessage) throws(StorageError) -> Void

@@ -79,6 +79,7 @@ package final class SessionMachine {
             for number in [session.id, session.epoch, session.run, session.stored?.nextPosition ?? 0] {
                 digest.add(number)
             }
+            if let position = session.firstUnreported { digest.add(position) }
             digest.add(OutputBuffer.encode(session.image.append))
             for index in 0..<session.queue.count { digest.add(session.queue[index].rawValue) }
         }
@@ -187,6 +188,8 @@ package final class SessionMachine {
         case .publish(let publish): try queues.publish(publish, from: run)
         case .acknowledge(let epoch, let positions):
             if let session = held(epoch) { try queues.acknowledge(positions, of: session) }
+        case .reported(let epoch, let position):
+            if let session = held(epoch) { try queues.markReported(below: position, of: session) }
         case .attach(let attach): try table.attach(attach, from: run)
         case .handOver(let epoch, let client, let holder):
             try table.handOver(epoch: epoch, client: client, from: run, to: holder)

@@ -119,6 +119,7 @@ final class MachineState {
         try set(.sessions, session.id) { value in
             for number in [session.epoch, session.run, session.origin] { value.append(littleEndian: number) }
             session.header.append(to: value)
+            if let position = session.firstUnreported { value.append(littleEndian: position) }
         }
     }
 

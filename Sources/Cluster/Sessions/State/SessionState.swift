@@ -29,6 +29,9 @@ package final class SessionState {
     package internal(set) var queue = SessionQueue()
     /// Nil unless it is persistent.
     package internal(set) var stored: StoredQueue?
+    /// The messages from this position on have not had their `message.queued`; nil while no rule listens to it. The holder
+    /// is fed them whenever the client is offline.
+    package internal(set) var firstUnreported: UInt64?
     package var feed = Feed()
     var record: [UInt8] = []
     var origin: UInt64 = 0

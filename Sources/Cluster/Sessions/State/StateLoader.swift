@@ -66,6 +66,7 @@ struct StateLoader {
             let session = SessionState(id: id, client: image.client)
             (session.epoch, session.run, session.origin) = (epoch, run, origin)
             (session.status, session.record, session.endReason) = (image.status, image.record, image.endReason)
+            if !input.isAtEnd { session.firstUnreported = input.integer(UInt64.self) }
             state.sessionsByID[id] = session
             state.sessionsByEpoch[epoch] = session
             if image.endReason == nil { state.sessionsByClient[image.client] = session }

@@ -23,6 +23,8 @@ package struct RuleFileLoader {
     package struct LoadOptions: Sendable {
         package var environment: Environment
         package var secrets = SecretSource.placeholders(except: [:])
+        /// A member of the cluster that could not compile a rule that names `$events/message_queued`.
+        package var nodeWithoutQueuedEvent: String?
         /// `name@host`.
         package var nodeName: String
         /// Absolute; what relative paths of file sinks are below. It is looked at, not written to.
@@ -362,7 +364,7 @@ package struct RuleFileLoader {
         var reader = RuleReader(
             rule, declared: declared, sources: declaredSources, dependencies: dependencies,
             external: options.externalActions,
-            elsewhere: options.actionsElsewhere)
+            elsewhere: options.actionsElsewhere, nodeWithoutQueuedEvent: options.nodeWithoutQueuedEvent)
         let definition = reader.read()
         problems += reader.context.problems
         // A missing value comes before the syntax error that its gap causes.

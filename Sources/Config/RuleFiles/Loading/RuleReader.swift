@@ -9,6 +9,7 @@ struct RuleReader {
     private let sources: DeclaredNames
     private let external: Set<String>
     private let elsewhere: [String: String]
+    private let nodeWithoutQueuedEvent: String?
     private let dependencies: RuleDependencies
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
@@ -17,8 +18,9 @@ struct RuleReader {
     init(
         _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, dependencies: RuleDependencies,
         external: Set<String> = [],
-        elsewhere: [String: String] = [:]
+        elsewhere: [String: String] = [:], nodeWithoutQueuedEvent: String? = nil
     ) {
+        self.nodeWithoutQueuedEvent = nodeWithoutQueuedEvent
         self.dependencies = dependencies
         self.rule = rule
         self.declared = declared
@@ -91,6 +93,15 @@ struct RuleReader {
                     .unknownReference, "the source \"\(id)\" is not defined",
                     hint: sources.nearest(toID: id).map { "did you mean \"\($0)\"?" } ?? "define it under sources.mqtt")
             )
+        }
+        // A wildcard compiles on every version.
+        if let old = nodeWithoutQueuedEvent, compiled?.topics.contains(.event(.messageQueued)) == true,
+            EventName.messageQueued.topics.contains(where: { sql.contains($0) })
+        {
+            context.report(
+                node.problem(
+                    .badValue, "$events/message_queued needs feature level 9, which \(old) does not have",
+                    hint: "upgrade all nodes and remove cluster.feature_level"))
         }
         return compiled
     }

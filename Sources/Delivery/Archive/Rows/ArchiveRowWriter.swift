@@ -136,7 +136,7 @@ package struct ArchiveRowWriter {
     package static func hasContent(event name: Bytes, reason: Bytes) -> Bool {
         name.equals("message.publish")
             || !(name.equals("message.delivered") || name.equals("message.acked") || name.equals("delivery.dropped")
-                || reason.equals("no_subscribers"))
+                || name.equals("message.queued") || reason.equals("no_subscribers"))
     }
 
     private var hasContent: Bool { Self.hasContent(event: event.bytes, reason: reason.bytes) }

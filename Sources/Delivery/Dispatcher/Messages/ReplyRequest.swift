@@ -7,8 +7,10 @@ package import RuleEngine
 ///
 /// The bytes are borrowed. [ADR-0049]
 package struct ReplyRequest {
-    /// How many rules the message has passed through.
+    /// The ``ruleCount``, and a mark of the broker in the highest bit, which the reply inherits.
     package var hops: UInt8
+    /// How many rules the message has passed through.
+    var ruleCount: UInt8 { hops & 0x7F }
     /// The rule's `max_hops`.
     package var maxHops: UInt8
     /// Whether the publisher was found to have the right to its Response Topic.

@@ -124,8 +124,8 @@ final class ReplyRouter {
                 to: request, row: selected ?? .emptyObject, response: row.response, cause: row.failure?.cause,
                 context: context)
             guard let message = reply.message else { return (nil, reply.problem) }
-            guard request.hops < request.maxHops else {
-                return (nil, "the message has passed through \(request.hops) rules, which is the rule's max_hops")
+            guard request.ruleCount < request.maxHops else {
+                return (nil, "the message has passed through \(request.ruleCount) rules, which is the rule's max_hops")
             }
             let kind = OutgoingMessage.Kind.reply(hops: request.hops + 1)
             return (try OutgoingMessage(copying: message, kind, ruleID: ruleID, of: frame), reply.problem)
