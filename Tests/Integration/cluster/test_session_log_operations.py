@@ -49,11 +49,13 @@ def test_a_core_votes_when_its_join_returns_and_every_interface_shows_the_log(cl
     assert set(log) == FIELDS and log["voters"] == names and log["failure"] is None
     assert sorted(entry["session_log"]["part"] for entry in status(first)["nodes"]) == ["follower", "leader"]
     assert "Session log" in first.ctl("cluster", "status").stdout
-    facts = re.compile(r"^n\d@\S+ +serving +0 +0 +1/1 +1/1 +ok +0\.0 s +\d\.\d s$", re.MULTILINE)
+    facts = re.compile(r"^n\d@\S+ +serving +0 +0 +1/1 +1/1 +ok +0\.0 s +\d\.\d s +\d+ ms +\d+\.\d s$", re.MULTILINE)
     wait_for(lambda: len(facts.findall(first.ctl("cluster", "status").stdout)) == 2, what="the facts of both nodes")
     assert [set(entry["session_log"]) for entry in first.api.get("overview")["nodes"]] == [FIELDS, FIELDS]
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as page:
-        assert "\nsluice_session_log_voters 2\n" in page.read().decode()
+        metrics = page.read().decode()
+    assert "\nsluice_session_log_voters 2\n" in metrics
+    assert "\nsluice_cluster_sync_seconds " in metrics and "\nsluice_cluster_paused_seconds_total " in metrics
 
     wait_for(
         lambda: f"The sessions are the same on {', '.join(names)}." in first.ctl("cluster", "check").stdout,

@@ -166,7 +166,7 @@ extension ClusterSummary {
     private static func adviceOnFaults(_ status: ClusterStatus) -> Advice? {
         let faults = status.nodes.compactMap { node in
             node.measurement?.fitness.facts.verdict.faults.first.map {
-                Advice(cause: "\(node.member.name): \($0.kind.summary).", next: $0.kind.remedy)
+                Advice(cause: "\(node.member.name): \($0.summary).", next: $0.remedy)
             }
         }
         guard let last = faults.last else { return nil }

@@ -148,11 +148,15 @@ final class MembershipServer: Sendable {
     /// A core that the leader cannot dial would never receive the Raft log.
     private func checkReachable(_ join: MembershipRequest.Join) throws(MetaFailure) {
         guard join.role == .core else { return }
-        if case .success(let peer) = context.calls.connect(join.address), peer.name.text == join.name { return }
-        throw context.pauses.explain(
-            .refused(
-                reason: "\(context.name) cannot reach \(join.name) at \(join.address)",
-                next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall"))
+        switch context.calls.connect(join.address, timeoutMilliseconds: Int(context.options.timeouts.answer)) {
+        case .success(let peer) where peer.name.text == join.name: return
+        case .failure(.timedOut): throw context.pauses.explain(.isSlow(join.address))
+        default:
+            throw context.pauses.explain(
+                .refused(
+                    reason: "\(context.name) cannot reach \(join.name) at \(join.address)",
+                    next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall"))
+        }
     }
 
     /// - Returns: nil during an election.

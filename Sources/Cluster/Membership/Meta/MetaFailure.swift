@@ -18,7 +18,13 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// Whether a node could not be reached. Failures cross the links as text, so only their advice tells.
-    var isAboutNetwork: Bool { next?.contains("firewall") == true }
+    var isAboutNetwork: Bool { next?.contains("firewall") == true || next == Self.checkSlowNode }
+
+    private static let checkSlowNode = "check whether that node is paused or lacks CPU time, and the network to it"
+
+    static func isSlow(_ address: String) -> MetaFailure {
+        .refused(reason: "the node at \(address) did not answer in time", next: checkSlowNode)
+    }
 
     /// A replicant stores no changes itself.
     static let notJoined = refused(

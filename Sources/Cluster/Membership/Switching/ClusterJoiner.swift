@@ -87,7 +87,7 @@ struct ClusterJoiner: Sendable {
 
     private func reach(_ address: ClusterAddress) throws(MetaFailure) -> NodeName {
         func head(_ name: String) -> Substring { name.prefix { $0 != "@" } }
-        switch context.calls.connect(address.text) {
+        switch context.calls.connect(address.text, timeoutMilliseconds: Int(context.options.timeouts.answer)) {
         case .success(let peer):
             guard let name = address.name, head(name) != head(peer.name.text) else { return peer.name }
             throw .refused(
@@ -96,6 +96,7 @@ struct ClusterJoiner: Sendable {
         case .failure(.refused(let reason)):
             throw .refused(
                 reason: reason, next: MeshRefusal(explanation: reason)?.remedy ?? "check the other node's log")
+        case .failure(.timedOut): throw .isSlow(address.text)
         case .failure:
             throw .refused(
                 reason: "no node responds at \(address.text)",

@@ -15,6 +15,8 @@ protocol ConnectionUser: AnyObject {
 struct DialFailure: Error {
     var refusal: MeshRefusal?
     var isConnectionRefused = false
+    /// The other end accepted the connection, and did not finish the handshake in time.
+    var isTimeout = false
     var text: String
 }
 
@@ -152,15 +154,17 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
         case .established, .ended: return end(text)
         default: break
         }
+        let isTimeout = counter == \MeshCounters.Refused.timedOut
         if isDialer {
-            finish(.failure(DialFailure(refusal: refusal == .malformed ? nil : refusal, text: text)))
+            finish(
+                .failure(DialFailure(refusal: refusal == .malformed ? nil : refusal, isTimeout: isTimeout, text: text)))
         } else {
             core.counters.refused[keyPath: counter] += 1
             if let refusal {
                 core.complain(refusal, text, from: remoteAddress)
             } else {
                 core.noteUnfinishedHandshake(
-                    text, isTimeout: counter == \MeshCounters.Refused.timedOut, from: remoteAddress)
+                    text, isTimeout: isTimeout, from: remoteAddress)
             }
         }
         end(text)

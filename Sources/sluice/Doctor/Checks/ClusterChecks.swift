@@ -61,9 +61,12 @@ enum ClusterChecks {
             ends.formUnion(sources + [target.node])
         }
         guard !broken.isEmpty else { return nil }
+        let pauses = running.filter { ends.contains($0.node) }.compactMap { $0.facts?.describePauses(of: $0.node) }
+        let ports = "Open the cluster ports in both directions, and check cluster.advertise"
         return Finding(
-            .problem, .links, "link_broken", on: ends.sorted(), "There is no link \(broken.joined(separator: "; ")).",
-            next: "Open the cluster ports in both directions, and check cluster.advertise: sluice ctl cluster status"
+            .problem, .links, "link_broken", on: ends.sorted(),
+            "There is no link \((broken + pauses).joined(separator: "; ")).",
+            next: "\(pauses.isEmpty ? ports : Delays.pauseRemedy): \(status)"
         ).explaining(
             ofUnfitNode + [
                 Alarms.cluster.nodeDown.name, Alarms.cluster.noQuorum.name, Alarms.cluster.sessionsUnavailable.name,
@@ -86,8 +89,8 @@ enum ClusterChecks {
                 case .unlinked, .cutOff, .isolated: (.links, "link_broken", [])
                 case .stale, .lagging, nil: (.nodes, "node_lagging", [Alarms.cluster.sessionLogLagging.name])
                 }
-            let remedy =
-                kind == .clock ? synchronize : "\(kind?.remedy ?? "read its log output"): sluice ctl cluster status"
+            let next = fault.remedy ?? kind?.remedy ?? "read its log output"
+            let remedy = kind == .clock ? synchronize : "\(next): \(status)"
             findings.append(
                 Finding(.problem, area, code, on: [member.node], "The node has a fault: \(fault.message)", next: remedy)
                     .explaining(ofUnfitNode + alarms))
