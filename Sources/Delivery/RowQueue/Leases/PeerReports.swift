@@ -33,7 +33,10 @@ struct QueueReport: Equatable {
     var ownRemoved: [String: Int] = [:]
     /// See ``SharedRowLog/Conditions/catchingUp``.
     var isCatchingUp = false
-    /// Which rules or actions it cannot run, and why; empty if it runs all. Version 0.4 neither sends nor reads this.
+    /// It is stopping, and the other cores are no majority, so all nodes are to stop sending replicated rows. Version 0.4
+    /// neither sends nor reads this, or the next.
+    var endsQuorum = false
+    /// Which rules or actions it cannot run, and why; empty if it runs all.
     var incompleteRules = ""
 
     func append(to buffer: OutputBuffer) {
@@ -57,7 +60,9 @@ struct QueueReport: Equatable {
             }
         }
         buffer.append(flag: isCatchingUp)
-        if !incompleteRules.isEmpty { buffer.append(counted: incompleteRules) }
+        guard endsQuorum || !incompleteRules.isEmpty else { return }
+        buffer.append(counted: incompleteRules)
+        buffer.append(flag: endsQuorum)
     }
 }
 
@@ -72,6 +77,7 @@ extension QueueReport {
         }
         isCatchingUp = input.flag()
         if !input.isAtEnd { incompleteRules = input.text() }
+        if !input.isAtEnd { endsQuorum = input.flag() }
     }
 
     private static func queue(_ input: inout StoredReader) -> Queue {

@@ -11,6 +11,12 @@ final class QueueCoordinator {
         var parkedRows: [String: Int] = [:]
         /// It holds a lease that another core could take, or is moving rows.
         var hasWorkToHandOver = false
+        /// The other cores that are served and not draining.
+        var stayingCores = 0
+        /// Some replicated rows are queued, and have a sender.
+        var isDelivering = false
+        /// Some node sends replicated rows, or their removal is not committed.
+        var hasSenders = false
     }
 
     /// Milliseconds between passes while there are peers, or something is awaited.
@@ -50,7 +56,7 @@ final class QueueCoordinator {
 
     /// Does what is due.
     /// - Returns: the summary if it has made a pass, and the milliseconds for which the thread may sleep.
-    func poll(_ work: WorkSignal.Work, isDraining: () -> Bool, isStopping: Bool) -> (summary: Summary?, delay: Int64) {
+    func poll(_ work: WorkSignal.Work, isDraining: () -> Bool, isStopping: Bool, endsQuorum: Bool) -> (summary: Summary?, delay: Int64) {
         let now = logs.runtime.now
         let events = logs.shared.takeEvents()
         var (isChanged, grown) = shared.absorb(events)
@@ -61,7 +67,7 @@ final class QueueCoordinator {
         }
         var summary: Summary?
         if work.isChanged || isChanged || now >= nextPass {
-            summary = pass(isDraining: isDraining(), isStopping: isStopping, now: now)
+            summary = pass(isDraining: isDraining(), isStopping: isStopping, endsQuorum: endsQuorum, now: now)
             grown = []
         }
         for index in work.queues.compactMap({ indexes.byQueue[$0] }) + grown.compactMap({ indexes.bySharedKey[$0] }) {
@@ -74,17 +80,19 @@ final class QueueCoordinator {
         return (summary, min(nextPass, retry, due.values.min() ?? .max) - now)
     }
 
-    private func pass(isDraining: Bool, isStopping: Bool, now: Int64) -> Summary {
+    private func pass(isDraining: Bool, isStopping: Bool, endsQuorum: Bool, now: Int64) -> Summary {
         let conditions = logs.shared.conditions
         announce(now: now)
         updateSupervisors()
         peers.expire(now: now)
         var reports = peers.reports
         reports[name] = report(isDraining: isDraining)
+        reports[name]?.endsQuorum = endsQuorum
+        let isQuorumEnding = reports.values.contains(where: \.endsQuorum)
         var summary = Summary()
         for supervisor in supervisors {
             updateView(of: supervisor, reports, now: now)
-            supervisor.step(shared, isStopping: isStopping, now: now)
+            supervisor.step(shared, isStopping: isStopping, isQuorumEnding: isQuorumEnding, now: now)
             summary.alarms.formUnion(supervisor.alarms())
         }
         shared.sendCheckIn(now: now)
@@ -113,7 +121,12 @@ final class QueueCoordinator {
             summary.alarms.insert(.removed(action, rows: rows, isOnOtherNodes: isSpread))
         }
         if hasUnreplicatedRows(now: now) { summary.alarms.insert(Alarms.actions.rowsNotReplicated(())) }
-        let canHandOver = reports.contains { $0 != name && $1.isReady && !$1.isDraining }
+        summary.stayingCores = reports.count { $0 != name && $1.isReady && !$1.isDraining }
+        summary.isDelivering = supervisors.lazy.map(\.queue).contains {
+            $0.view.sharedRows ?? 0 > 0 && !$0.view.senders.isEmpty && !$0.isPaused
+        }
+        summary.hasSenders = reports.values.contains { $0.queues.values.contains { $0.health != nil } }
+        let canHandOver = summary.stayingCores > 0
         summary.hasWorkToHandOver = supervisors.contains {
             $0.isMoving || canHandOver && $0.sharedKey != nil && !($0.queue.followsLeader && shared.isLeading)
         }
@@ -196,7 +209,7 @@ final class QueueCoordinator {
                     rows: size.rows, bytes: size.bytes, isPaused: entry.isPaused,
                     holders: supervisor.holders(of: entry, shared))
             }
-            if supervisor.sharedKey != nil { queue.health = reader?.health }
+            if supervisor.isSender(shared) { queue.health = reader?.health }
             queue.health?.needsOneSender = supervisor.lease?.scanner.needsOneSender() == true
             if binding.entry.action.isShareable || queue.ownRows > 0 { report.queues[binding.sharedStream] = queue }
         }

@@ -23,6 +23,8 @@ final class QueueSupervisor {
     private var reader: (any QueueReader)?
     private var mover: RowMover?
     private var checkIn: (number: UInt64, access: QueueLease.Sources.Shared)?
+    /// The check-in that follows the removals of the last lease before the quorum ends.
+    private var lastCheckIn: UInt64 = 0
     private var undecidedSince: Int64?
     /// By partition.
     private var passedEpochs: [Int: UInt64] = [:]
@@ -44,8 +46,16 @@ final class QueueSupervisor {
     var isMoving: Bool { mover?.isStalled == false }
     var sharedKey: UInt64? { lease?.sources.shared?.key }
 
-    func step(_ shared: SharedQueues, isStopping: Bool, now: Int64) {
+    func isSender(_ shared: SharedQueues) -> Bool { sharedKey != nil || shared.control.checkedIn < lastCheckIn }
+
+    /// - Parameter isQuorumEnding: a row that is sent from here on could not be removed, and would be sent again.
+    func step(_ shared: SharedQueues, isStopping: Bool, isQuorumEnding: Bool, now: Int64) {
         let current = queue.reader
+        if !isQuorumEnding {
+            lastCheckIn = 0
+        } else if sharedKey != nil, lease?.isReleased == true {
+            lastCheckIn = shared.requestCheckIn()
+        }
         if lease?.isReleased == true || current !== reader { lease = nil }
         reader = current
         let binding = queue.binding
@@ -53,7 +63,7 @@ final class QueueSupervisor {
         let isShared = binding.entry.action.replicates && queue.belongsInSharedLog && binding.entry.removedAt == nil
         let isMovable = isShared && !queue.isFallingBack && !isStopping
         var wanted = QueueLease.Sources(hasLocal: !isShared || queue.isFallingBack)
-        if case .granted(let granted) = access, !isStopping { wanted.shared = granted }
+        if case .granted(let granted) = access, !isStopping, !isQuorumEnding { wanted.shared = granted }
         if isStopping, binding.entry.action.replicates, queue.view.sharedRows ?? 0 > 0 { wanted.hasLocal = false }
         var isUndecided = false
         if case .undecided = access, !isStopping {

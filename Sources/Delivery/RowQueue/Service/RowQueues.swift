@@ -10,6 +10,7 @@ package final class RowQueues: @unchecked Sendable {
     private struct State {
         var isOpen = false
         var isStopping = false
+        var endsQuorum = false
         var isClosed = false
         var handOvers = 0
         var passes = 0
@@ -108,7 +109,8 @@ package final class RowQueues: @unchecked Sendable {
         let known = state.withLock { $0 }
         guard known.isOpen, !known.isClosed else { return nil }
         let (summary, delay) = coordinator.poll(
-            work, isDraining: { known.handOvers > 0 || known.isDraining() }, isStopping: known.isStopping)
+            work, isDraining: { known.handOvers > 0 || known.isDraining() }, isStopping: known.isStopping,
+            endsQuorum: known.endsQuorum)
         if let summary {
             let shared = coordinator.shared
             sharedContents.value.withLock { $0 = shared.isLeading && shared.isReadable ? shared.contents : nil }
@@ -128,11 +130,25 @@ package final class RowQueues: @unchecked Sendable {
     /// Waits until other cores have this node's leases, and the shared log its local rows, as far as that is possible. Blocks.
     package func awaitHandOver(milliseconds: Int64) {
         guard shared.conditions.contains(.hasPeers) else { return }
-        // A pass may be under way that does not know of it.
+        wait(milliseconds: milliseconds, while: \.hasWorkToHandOver)
+    }
+
+    /// If the other cores are no majority without this one, lets the senders deliver for a second, and then waits until they
+    /// have stopped and removed what they have delivered. After ``awaitHandOver(milliseconds:)``. Blocks.
+    /// - Parameter voters: the number of cores that vote in the session log, with this one.
+    package func endQuorum(of voters: Int) {
+        guard voters > 1, 2 * state.withLock({ $0.summary.stayingCores }) <= voters else { return }
+        wait(milliseconds: 1000, while: \.isDelivering)
+        state.withLock { $0.endsQuorum = true }
+        wait(milliseconds: 3000, while: \.hasSenders)
+    }
+
+    private func wait(milliseconds: Int64, while condition: (QueueCoordinator.Summary) -> Bool) {
+        // A pass may be under way that does not know of the last change.
         let first = state.withLock { $0.passes + 2 }
         let deadline = runtime.now + milliseconds
         while runtime.now < deadline, shared.conditions.contains(.served),
-            state.withLock({ $0.isOpen && !$0.isClosed && ($0.passes < first || $0.summary.hasWorkToHandOver) })
+            state.withLock({ $0.isOpen && !$0.isClosed && ($0.passes < first || condition($0.summary)) })
         {
             logs.signal.noteChange()
             runtime.sleep(milliseconds: 5)
