@@ -86,6 +86,8 @@ package struct MessageReplayer: Sendable {
 
     /// Whether the next messages may be replayed. Blocks until it is the replay's turn, or for some seconds.
     package func isAdmitted(_ target: Target) -> Bool {
+        let sinks = if case .sink(let worker) = target { [worker] } else { rules(target).flatMap(\.workers) }
+        if sinks.contains(where: \.wouldReorderRows) { return false }
         guard let shard = node.shards.first, republishes(target) else { return true }
         let call = ShardCall<Bool>(on: shard) { shard, finish in
             let admission = shard.admission

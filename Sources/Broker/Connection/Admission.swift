@@ -10,6 +10,7 @@ final class Admission {
     private static let maxAnnouncedPacketSize = 268_435_455
 
     let refusals: LoginRefusals
+    let presence: PresenceReporter
     private let context: ShardContext
     private let router: Router
     private let opener: SessionOpener
@@ -22,7 +23,6 @@ final class Admission {
     private let subscriptions: SubscriptionHandler
     private let rules: RuleStage
     private let ruleEvents: ClientRuleEvents
-    private let systemEvents: ClientSystemEvents
     private let records: (any SessionRecording)?
     private let commits: (any CommitOrdering)?
 
@@ -30,7 +30,7 @@ final class Admission {
         refusals: LoginRefusals, router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher,
         retained: RetainedPublisher, review: AccessReview, resumes: ResumeReview, delivery: Delivery,
         subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
-        systemEvents: ClientSystemEvents, records: (any SessionRecording)?, commits: (any CommitOrdering)?,
+        presence: PresenceReporter, records: (any SessionRecording)?, commits: (any CommitOrdering)?,
         context: ShardContext
     ) {
         self.refusals = refusals
@@ -46,7 +46,7 @@ final class Admission {
         self.subscriptions = subscriptions
         self.rules = rules
         self.ruleEvents = ruleEvents
-        self.systemEvents = systemEvents
+        self.presence = presence
         self.records = records
         self.commits = commits
     }
@@ -150,9 +150,8 @@ final class Admission {
         router.advertise(session)
         context.counters.connected.add(1)
         guard send(connack(packet, for: connection, isPresent: isPresent), to: connection) else { return }
-        ruleEvents.clientConnected(connection, packet: packet, session: session)
+        presence.connected(connection, session)
         ruleEvents.clientConnack(connection, packet: packet, expiryInterval: session.expiryInterval, reason: .success)
-        systemEvents.connected(connection, packet: packet, session: session)
         delivery.resume(session)
         if isPresent || !context.settings.topics.autoSubscriptions.isEmpty {
             subscriptions.subscribeAutomatically(connection, session)
@@ -172,36 +171,18 @@ final class Admission {
     func leave(_ connection: Connection, reason: String, detail: String?) {
         guard let session = connection.session, session.connection === connection else { return }
         context.counters.disconnected.add(1)
-        if !session.isAbandoned {
-            reportDisconnected(
-                connection.summary, session, reason: reason, detail: detail,
-                properties: connection.terms.disconnectProperties)
-        }
-        // Its rows must precede those of its next connection, which may be on another shard.
-        rules.handOver()
+        presence.disconnected(connection, session, reason: reason, detail: detail)
+        // Its rows must precede those of its next connection, which may be on another shard. In a cluster that waits for the
+        // record's change, so the rows can share its batch.
+        let commitsWithRecord = presence.commitsWithRecord(of: session)
+        if !commitsWithRecord { rules.handOver() }
         connection.detachSession()
         sessions.clientLeft(session)
+        if commitsWithRecord { rules.handOver() }
         rules.forgetProcess(of: session.clientID)
         // A ban would punish the client for the outage.
         guard reason != Authorizer.failureReason, reason != PublishHandler.refusalReason else { return }
         review.detectFlapping(session.clientID)
-    }
-
-    /// Raises the events of a connection that has ended, here or with another node.
-    func reportDisconnected(
-        _ connection: ConnectionSummary, _ session: Session, reason: String, detail: String? = nil,
-        properties: Properties = Properties()
-    ) {
-        ruleEvents.clientDisconnected(
-            connection, session: session, reason: reason, detail: detail, properties: properties)
-        systemEvents.disconnected(connection, session: session, reason: reason)
-    }
-
-    /// Raises the events of a connection again, because another node has reported it as ended.
-    func reportConnected(_ connection: Connection, _ session: Session) {
-        guard let packet = connection.terms.connect else { return }
-        ruleEvents.clientConnected(connection, packet: packet, session: session)
-        systemEvents.connected(connection, packet: packet, session: session)
     }
 
     private func apply(_ packet: ConnectPacket, to session: Session, from connection: Connection) {

@@ -18,31 +18,29 @@ final class ClientRuleEvents {
     }
 
     var wantsPing: Bool { rules.wantsPing }
+    var wantsPresence: Bool { !rules.presenceSets.isEmpty }
 
     // MARK: Clients
 
-    func clientConnected(_ connection: Connection, packet: ConnectPacket, session: Session) {
-        rules.run(.clientConnected, clientID: session.clientID) {
-            client(connection.summary, session.clientID, session.username) + protocolColumns(connection.summary)
-                + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: session.expiryInterval) + [
-                    ("mountpoint", mountpoint(of: session)),
-                    ("receive_maximum", .integer(connection.writer.limits.receiveMaximum)),
-                    ("is_bridge", .boolean(connection.terms.isBridge)), connectedAt(connection.summary),
-                    attributes(session.access),
+    func raise(_ event: PresenceEvent) {
+        let connection = event.connection
+        func common() -> Columns { client(connection, event.clientID, event.username) + protocolColumns(connection) }
+        switch event.change {
+        case .start(let start):
+            rules.run(.clientConnected, clientID: event.clientID) {
+                common() + agreed(start.keepAlive, start.isCleanStart, start.expiryInterval, start.properties) + [
+                    ("mountpoint", start.mountpoint.isEmpty ? .undefined : text(start.mountpoint)),
+                    ("receive_maximum", .integer(start.receiveMaximum)), ("is_bridge", .boolean(start.isBridge)),
+                    connectedAt(connection), attributes(event.attributes),
                 ]
-        }
-    }
-
-    func clientDisconnected(
-        _ connection: ConnectionSummary, session: Session, reason: String, detail: String?, properties: Properties
-    ) {
-        rules.run(.clientDisconnected, clientID: session.clientID) {
-            client(connection, session.clientID, session.username) + protocolColumns(connection) + [
-                ("reason", word(reason)),
-                ("disconn_props", stored(properties)),
-                ("disconnected_at", .integer(Int(rules.context.nowNanoseconds / 1_000_000))), connectedAt(connection),
-                attributes(session.access),
-            ] + reasonDetail(detail)
+            }
+        case .end(let end):
+            rules.run(.clientDisconnected, clientID: event.clientID) {
+                common() + [
+                    ("reason", word(end.reason)), ("disconn_props", stored(end.properties)),
+                    ("disconnected_at", .integer(Int(end.at))), connectedAt(connection), attributes(event.attributes),
+                ] + reasonDetail(end.detail)
+            }
         }
     }
 
@@ -53,7 +51,7 @@ final class ClientRuleEvents {
     ) {
         rules.run(.clientConnack, clientID: packet.clientID) {
             client(connection.summary, packet.clientID, packet.username) + protocolColumns(connection.summary)
-                + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: expiryInterval) + [
+                + agreed(packet.keepAlive, packet.cleanStart, expiryInterval, packet.properties) + [
                     ("reason_code", word(reason.eventName)), connectedAt(connection.summary),
                 ] + reasonDetail(detail)
         }
@@ -63,7 +61,7 @@ final class ClientRuleEvents {
         rules.run(.clientPing, clientID: session.clientID) {
             let keepAlive = shard.settings.serverKeepAlive ?? packet.keepAlive
             return client(connection.summary, session.clientID, session.username) + protocolColumns(connection.summary)
-                + agreed(packet, keepAlive: keepAlive, expiryInterval: session.expiryInterval)
+                + agreed(keepAlive, packet.cleanStart, session.expiryInterval, packet.properties)
         }
     }
 
@@ -73,7 +71,7 @@ final class ClientRuleEvents {
         rules.run(.clientCheckAuthnComplete, clientID: packet.clientID) {
             client(connection.summary, packet.clientID, packet.username) + [
                 ("reason_code", text(result.reason.eventName)), ("is_anonymous", .boolean(result.isAnonymous)),
-                ("is_superuser", .boolean(result.isSuperuser)), attributes(connection.authorization.client),
+                ("is_superuser", .boolean(result.isSuperuser)), attributes(connection.authorization.client?.attributes),
             ]
         }
     }
@@ -86,7 +84,7 @@ final class ClientRuleEvents {
             client(connection.summary, session.clientID, session.username) + [
                 ("peerhost", text(connection.endpoints.peerHost)), ("topic", .string(Array(topic))),
                 ("action", word(action.rawValue)), ("authz_source", word(result.source.rawValue)),
-                ("result", word("\(result.text)")), attributes(session.access),
+                ("result", word("\(result.text)")), attributes(session.access?.attributes),
             ]
         }
     }
@@ -121,10 +119,12 @@ final class ClientRuleEvents {
         ]
     }
 
-    private func agreed(_ packet: ConnectPacket, keepAlive: UInt16, expiryInterval: UInt32) -> Columns {
+    private func agreed(_ keepAlive: UInt16, _ isCleanStart: Bool, _ expiryInterval: UInt32, _ properties: Properties)
+        -> Columns
+    {
         [
-            ("keepalive", .integer(Int(keepAlive))), ("clean_start", .boolean(packet.cleanStart)),
-            ("expiry_interval", .integer(Int(expiryInterval))), ("conn_props", stored(packet.properties)),
+            ("keepalive", .integer(Int(keepAlive))), ("clean_start", .boolean(isCleanStart)),
+            ("expiry_interval", .integer(Int(expiryInterval))), ("conn_props", stored(properties)),
         ]
     }
 
@@ -133,7 +133,7 @@ final class ClientRuleEvents {
             ("clientid", text(session.clientID)), ("username", session.username.map { text($0) } ?? .undefined),
             ("peername", text(session.publisher.peerName)), ("peerhost", text(session.publisher.peerHost)),
             ("topic", text(subscription.filter)),
-            ("qos", .integer(Int(subscription.options.qos))), attributes(session.access),
+            ("qos", .integer(Int(subscription.options.qos))), attributes(session.access?.attributes),
         ]
     }
 
@@ -146,13 +146,9 @@ final class ClientRuleEvents {
         ("connected_at", .integer(Int(connection.connectedAt)))
     }
 
-    private func attributes(_ client: ClientAccess?) -> (name: String, value: StoredValue) {
-        let values = client?.attributes.values.sorted { $0.key < $1.key } ?? []
+    private func attributes(_ attributes: ClientAttributes?) -> (name: String, value: StoredValue) {
+        let values = attributes?.values.sorted { $0.key < $1.key } ?? []
         return ("client_attrs", .object(values.map { .init(key: Array($0.utf8), value: text($1)) }))
-    }
-
-    private func mountpoint(of session: Session) -> StoredValue {
-        session.mountpoint.isEmpty ? .undefined : text(session.mountpoint)
     }
 
     private func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }

@@ -12,39 +12,44 @@ final class ClientSystemEvents {
     private let context: ShardContext
     private let router: Router
     private let rules: RuleStage
+    private let order: ClientTopicOrder
 
-    init(router: Router, rules: RuleStage, context: ShardContext) {
+    init(router: Router, rules: RuleStage, order: ClientTopicOrder, context: ShardContext) {
         self.context = context
         self.router = router
         self.rules = rules
+        self.order = order
     }
 
     /// Whether a client or a rule can get `$SYS` messages.
     private var hasReaders: Bool { router.systemReaders.load(ordering: .relaxed) > 0 || !rules.ignoresSystemTopics }
 
-    func connected(_ connection: Connection, packet: ConnectPacket, session: Session) {
-        guard context.settings.topics.events.connected, hasReaders else { return }
-        publish(
-            "connected", session,
-            members(of: connection.summary) + [
-                ("connected_at", .integer(Int(connection.connectedAt))), ("keepalive", .integer(Int(packet.keepAlive))),
-                ("clean_start", .boolean(packet.cleanStart)),
-                ("expiry_interval", .integer(Int(session.expiryInterval))),
-            ])
+    var wantsPresence: Bool {
+        hasReaders && (context.settings.topics.events.connected || context.settings.topics.events.disconnected)
     }
 
-    func disconnected(_ connection: ConnectionSummary, session: Session, reason: String) {
-        guard context.settings.topics.events.disconnected, hasReaders else { return }
-        publish(
-            "disconnected", session,
-            members(of: connection) + [("reason", text(reason)), ("disconnected_at", .integer(Int(context.wall)))])
+    /// - Parameter epoch: see ``ClientTopicOrder``.
+    func raise(_ event: PresenceEvent, epoch: UInt64?) {
+        guard hasReaders else { return }
+        switch event.change {
+        case .start(let start) where context.settings.topics.events.connected:
+            let own: Members = [
+                ("keepalive", .integer(Int(start.keepAlive))), ("clean_start", .boolean(start.isCleanStart)),
+                ("expiry_interval", .integer(Int(start.expiryInterval))),
+            ]
+            publish("connected", event.clientID, event.username, members(of: event.connection) + own, epoch: epoch)
+        case .end(let end) where context.settings.topics.events.disconnected:
+            let own: Members = [("reason", text(end.reason)), ("disconnected_at", .integer(Int(end.at)))]
+            publish("disconnected", event.clientID, event.username, members(of: event.connection) + own, epoch: epoch)
+        case .start, .end: break
+        }
     }
 
     func subscribed(_ subscription: Subscription, session: Session) {
         guard context.settings.topics.events.subscribed, hasReaders else { return }
         let options = subscription.options
         publish(
-            "subscribed", session,
+            "subscribed", session.clientID, session.username,
             [
                 ("topic", text(subscription.filter)),
                 (
@@ -60,7 +65,7 @@ final class ClientSystemEvents {
 
     func unsubscribed(_ subscription: Subscription, session: Session) {
         guard context.settings.topics.events.unsubscribed, hasReaders else { return }
-        publish("unsubscribed", session, [("topic", text(subscription.filter))])
+        publish("unsubscribed", session.clientID, session.username, [("topic", text(subscription.filter))])
     }
 
     private func members(of connection: ConnectionSummary) -> Members {
@@ -69,18 +74,20 @@ final class ClientSystemEvents {
         return [
             ("ipaddress", text(connection.peerHost)), ("sockport", .integer(port)),
             ("proto_name", text(version.protocolName)), ("proto_ver", .integer(Int(version.rawValue))),
+            ("connected_at", .integer(Int(connection.connectedAt))),
         ]
     }
 
-    private func publish(_ event: String, _ session: Session, _ members: Members) {
+    private func publish(
+        _ event: String, _ clientID: String, _ username: String?, _ members: Members, epoch: UInt64? = nil
+    ) {
         // A client identifier that would be several levels, or a wildcard, has no topic of its own.
-        guard TopicPlaceholders.isLiteral(session.clientID) else { return }
+        guard TopicPlaceholders.isLiteral(clientID) else { return }
         let common: Members = [
-            ("clientid", text(session.clientID)),
-            ("username", text(JSONWebToken.hidden(inName: session.username) ?? "undefined")),
+            ("clientid", text(clientID)),
+            ("username", text(JSONWebToken.hidden(inName: username) ?? "undefined")),
             ("protocol", text("mqtt")), ("ts", .integer(Int(context.wall))),
         ]
-        let topic = "$SYS/brokers/\(context.nodeName)/clients/\(session.clientID)/\(event)"
         let payload = OutputBuffer()
         do throws(EvaluationError) {
             let arena = rules.context.arena
@@ -88,9 +95,9 @@ final class ClientSystemEvents {
             try JSON.append(object(common + members).value(in: arena), to: payload)
         } catch {
             return context.logger.error(
-                "A system message is too large to be published.", metadata: ["mqtt.topic": "\(topic)"])
+                "A system message is too large to be published.", metadata: ["client.id": "\(clientID.bounded)"])
         }
-        rules.deferred.append(context.makeMessage(topic: topic, payload: payload.bytes))
+        withExtendedLifetime(payload) { order.publish(event, of: clientID, payload: payload.bytes, epoch: epoch) }
     }
 
     private func object(_ members: Members) -> StoredValue {

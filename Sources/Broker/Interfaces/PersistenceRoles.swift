@@ -13,6 +13,7 @@ struct PersistenceRoles {
     let grants: any SessionGranting
     let records: any SessionRecording
     let ownership: any SessionOwnership
+    let presence: any PresenceOrdering
     let queues: any MessageQueuing
     let sender: any QueueSending
     let sharedBacklogs: any SharedBacklogMoving

@@ -25,6 +25,16 @@ protocol SessionRecording: AnyObject {
     func delete(_ session: Session)
 }
 
+/// Gives the starts and ends of a client's connections one order in the cluster. [ADR-0067]
+protocol PresenceOrdering: AnyObject {
+    /// Whether it needs the events although nobody listens any more.
+    var hasOpenEvents: Bool { get }
+    /// Raises the event at once or in its turn, unless another node speaks for the connection.
+    func report(_ event: PresenceEvent, of session: Session)
+    /// Whether the rows of the session's events have to share a batch with the next change of its record.
+    func commitsWithRecord(of session: Session) -> Bool
+}
+
 /// Follows which node and which shard holds a session.
 protocol SessionOwnership: AnyObject {
     /// Whether other nodes may have taken over this node's sessions without its knowledge.

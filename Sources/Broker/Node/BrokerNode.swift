@@ -34,7 +34,7 @@ package final class BrokerNode: @unchecked Sendable {
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
     private var builtShards: [Shard] = []
     private let isBuilt = Atomic<Bool>(false)
-    private let hasAwaitedWills = Atomic<Bool>(false)
+    private let hasClosedClients = Atomic<Bool>(false)
     private var loops: [ShardLoop] = []
     private(set) var acceptor: Acceptor?
     private var certificates: CertificateWatcher?
@@ -209,7 +209,10 @@ package final class BrokerNode: @unchecked Sendable {
                 connection.close(reason: "server_shutdown", code: .serverShuttingDown)
             }
         }
-        awaitWills()
+        if !hasClosedClients.exchange(true, ordering: .relaxed) {
+            awaitWills()
+            awaitPresenceEvents()
+        }
         // Once the shards have received each other's wills.
         forEachShard { shard in
             shard.sessions.dropQueuesInMemory()
@@ -217,12 +220,26 @@ package final class BrokerNode: @unchecked Sendable {
         }
         core.queues.beginHandOver()
         core.queues.awaitHandOver(milliseconds: 3000)
+        if let sessionLog, sessionLog.client.state.contains(.replicated) {
+            sessionLog.client.flush(milliseconds: 2000)
+            if case let voters = sessionLog.status().voters, voters.contains(name) {
+                core.queues.endQuorum(of: voters.count)
+            }
+        }
         sessionLog?.handOver()
     }
 
-    /// Waits for the authorizers' decisions on wills, once: for 30 seconds, or until none has come for 10.
+    /// Waits for an election, since the next holders would report the closed connections as `node_down`.
+    private func awaitPresenceEvents() {
+        guard let client = sessionLog?.client else { return }
+        _ = runtime.wait(until: runtime.now + 2000, every: 10) {
+            persistence.presence.isEmpty || client.state.contains(.unavailable)
+        }
+    }
+
+    /// Waits for the authorizers' decisions on wills: for 30 seconds, or until none has come for 10.
     private func awaitWills() {
-        guard access?.authorizes == true, !hasAwaitedWills.exchange(true, ordering: .relaxed) else { return }
+        guard access?.authorizes == true else { return }
         func total(_ count: @escaping @Sendable (WillPublisher) -> Int) -> Int {
             let sum = Atomic(0)
             forEachShard { sum.add(count($0.wills), ordering: .relaxed) }

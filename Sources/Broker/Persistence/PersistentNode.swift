@@ -19,6 +19,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private(set) var unrouted: UnroutedQueue?
     private(set) var journaled = RowJournal.Recovered()
     private(set) var shards: [PersistentShard] = []
+    let presence = PresenceBacklog()
     /// Nil for a node without a mesh.
     var retainedSync: RetainedSync?
     /// A retained message of another node could not be stored here.
@@ -88,6 +89,9 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
+        for end in try ConnectionJournal.recover(from: store, for: shards.map(\.presence.journal), now: now) {
+            presence.append(end, epoch: nil, owner: nil, shard: 0)
+        }
         if isReplicant, let syncedAt = try RetainedTables.lastSync(in: store) {
             hasSyncRecord.store(true, ordering: .relaxed)
             if try RetainedTables.dropOutdated(from: store, syncedAt: syncedAt, now: now) {

@@ -11,6 +11,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
     let sender: SessionSender
     let requests: SessionRequests
     let relay: QueueRelay
+    let presence: PresenceOrder
     let holder: SessionHolder
     let drain: QueueDrain
     let queuedEvents: QueuedEventReporter
@@ -20,26 +21,30 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
     var unroutedRouter: UnroutedRouter?
 
     private let leaderLoss: LeaderLoss
+    private var wasServed = false
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
         logs = ShardLogs(context: context, node: node, client: client)
         committer = TickCommitter(logs)
         gate = StorageGate(logs)
         sender = SessionSender(logs)
-        requests = SessionRequests(logs)
+        presence = PresenceOrder(logs)
+        requests = SessionRequests(logs, presence: presence)
         relay = QueueRelay(logs)
-        holder = SessionHolder(logs, requests: requests, sender: sender, relay: relay)
+        holder = SessionHolder(logs, requests: requests, sender: sender, relay: relay, presence: presence)
         drain = QueueDrain(logs)
         queuedEvents = QueuedEventReporter(logs, holder: holder)
         sharedBacklogs = SharedBacklogMover(logs, holder: holder, committer: committer)
         leaderLoss = LeaderLoss(logs, holder: holder)
+        presence.side = self
     }
 
     /// Call it once, for the shard's initialiser.
     func makeRoles() -> PersistenceRoles {
         PersistenceRoles(
             lifecycle: self, committer: committer, commits: committer, status: gate, grants: requests, records: holder,
-            ownership: holder, queues: logs, sender: sender, sharedBacklogs: sharedBacklogs, acknowledgements: sender,
+            ownership: holder, presence: presence, queues: logs, sender: sender, sharedBacklogs: sharedBacklogs,
+            acknowledgements: sender,
             inboundFlows: InboundFlowRecorder(logs, committer: committer), retained: RetainedRecorder(logs),
             delayed: DelayedRecorder(logs, committer: committer), rows: RowRecorder(logs, committer: committer))
     }
@@ -54,12 +59,21 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         logs.writer.reportsQueued = logs.shard.rules.events.wantsQueued && !state.contains(.lacksQueuedEvents)
         if unroutedRouter != nil, gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         committer.arrangeWake(state)
+        if !exchange(&wasServed, with: state.contains(.served)), wasServed {
+            logs.shard.scheduler.resume { [unowned self] in catchUp() }
+        }
+    }
+
+    /// Tells the log what has happened without it.
+    private func catchUp() {
+        holder.registerSessions()
+        presence.resume()
     }
 
     func timerTick() {
         unroutedRouter?.timerTick()
         holder.unverified.runIfVerified()
-        holder.registerSessions()
+        catchUp()
         leaderLoss.timerTick(logs.state, isUnfit: logs.node.isUnfit)
         drain.timerTick()
         queuedEvents.timerTick()
@@ -85,6 +99,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         committer.removeAll()
         requests.removeAll()
         holder.removeAll()
+        presence.removeAll()
         drain.removeAll()
         relay.removeAll()
         sharedBacklogs.removeAll()

@@ -116,6 +116,7 @@ final class PublishAdmission {
         if let set = demand.rules, rules.isCongested(set) { return .rules(set, installs: rules.sets.installs) }
         if let sink = demand.sinks.first(where: { persists(.sink($0)) }) { return .sink(sink) }
         if demand.needsWritableStorage, persists(.unwritableStorage) { return .unwritableStorage }
+        if demand.needsWritableStorage, let sink = demand.rules?.refusingSink { return .sink(sink) }
         if demand.isStored, congestion.isLogBehind { return .log }
         if case let nodes = demand.nodes & congestion.nodes, nodes != 0 {
             return .link(slot: nodes.trailingZeroBitCount)

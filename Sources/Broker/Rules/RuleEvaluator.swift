@@ -10,6 +10,8 @@ final class RuleEvaluator {
     let context: EvaluationContext
     /// The columns of all events that are about a message.
     let event = MessageEvent()
+    /// See ``RowEvent/requiredEpoch``; for the events that are not about a message.
+    var requiredEpoch: UInt64 = 0
 
     private let rows = RowList()
     private let writer: RowWriter
@@ -70,6 +72,8 @@ final class RuleEvaluator {
             }
             record.isExpendable =
                 kind != .message || message.traits.qos == 0 || message.traits.isUnacknowledged
+        } else {
+            record.requiredEpoch = requiredEpoch
         }
         writer.begin(record, kind: kind, key: key)
         let tracedID = set.archives && kind == .message ? message?.id : nil

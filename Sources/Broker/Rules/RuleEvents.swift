@@ -15,6 +15,8 @@ final class RuleEvents {
     /// Whether some rule's columns need the publisher of a message that comes from another shard.
     private(set) var needsPublisher = false
     private(set) var sets: [EventName: RuleSetRunner] = [:]
+    /// Those of `client.connected` and `client.disconnected`.
+    private(set) var presenceSets: [RuleSetRunner] = []
 
     let context: EvaluationContext
     private let evaluator: RuleEvaluator
@@ -42,8 +44,12 @@ final class RuleEvents {
         wantsDeliveryDropped = sets[.deliveryDropped] != nil
         wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.isTopicArchive } ?? false
         wantsPing = sets[.clientPing] != nil
+        presenceSets = [sets[.clientConnected], sets[.clientDisconnected]].compactMap { $0 }
         needsPublisher = wantsDelivered || wantsAcked || wantsQueued || wantsDeliveryDropped
     }
+
+    /// Whether the rows of a connection's event would overtake local rows, which are on their way into the shared log.
+    var isMovingPresenceRows: Bool { presenceSets.contains(where: \.isMovingRows) }
 
     /// Runs the rules that listen to an event of a client or of the node; its columns are made only for them.
     func run(_ kind: EventName, clientID: String, _ columns: () -> [(name: String, value: StoredValue)]) {

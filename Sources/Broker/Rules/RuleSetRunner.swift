@@ -55,8 +55,11 @@ final class RuleSetRunner {
 
     /// Whether a QoS 1 or 2 message is to be refused, because its rows or inputs must be in the session log and cannot be.
     var refusesMessages: Bool {
-        strictSinks.contains(where: \.refusesRows) || states.contains(where: \.refusesMessages)
+        refusingSink != nil || states.contains(where: \.refusesMessages)
     }
+
+    var refusingSink: SinkHandle? { strictSinks.first(where: \.refusesRows) }
+    var isMovingRows: Bool { congestibleSinks.contains(where: \.isMovingRows) }
 
     @inline(__always)
     func isCongested(at tick: Int) -> Bool {

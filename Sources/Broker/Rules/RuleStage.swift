@@ -72,7 +72,8 @@ final class RuleStage {
     func run(_ set: RuleSetRunner, message: MessageView) -> StorageEffect {
         // The publisher is acknowledged when a log has the rows, or the dead letter of a rule that has failed.
         let isStored = set.isStored && message.traits.qos > 0
-        if isStored { pending.awaitCommit(replicated: set.requiresReplication) }
+        // A will or an event's message cannot be refused, so its rows follow those in the node's own buffer instead.
+        if isStored { pending.awaitCommit(replicated: set.requiresReplication && !message.traits.isUnacknowledged) }
         if window.add(message, for: set) { return isStored ? .written : [] }
         window.evaluate(message, for: set)
         return isStored || message.traits.qos > 0 && pending.awaitDeadLetters() ? .written : []
@@ -89,6 +90,19 @@ final class RuleStage {
             evaluator.event.definitions = .undefined
         }
         return body()
+    }
+
+    /// Stores the rows of the client events that `body` raises, which the session log takes only if the node holds a session
+    /// under the epoch. [ADR-0067]
+    func withRequiredEpoch(_ epoch: UInt64, _ body: () -> Void) {
+        guard pending.storesRows, !events.presenceSets.isEmpty else { return body() }
+        // Earlier rows may belong in the other log.
+        window.evaluateBacklog()
+        pending.store()
+        evaluator.requiredEpoch = epoch
+        body()
+        evaluator.requiredEpoch = 0
+        pending.store()
     }
 
     /// Whether a sink of these rules asks its publishers to wait.

@@ -32,6 +32,7 @@ final class Shard: @unchecked Sendable {
     let retained: RetainedPublisher
     let admission: PublishAdmission
     let pipeline: PublishPipeline
+    let clientTopics: ClientTopicOrder
     let delayed: DelayedPublisher
     let wills: WillPublisher
     let sessions: SessionTable
@@ -112,6 +113,7 @@ final class Shard: @unchecked Sendable {
             routes: routes, payloads: payloads, rules: rules, admission: admission, topics: topics, retained: retained,
             delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, queues: persistence?.queues,
             forwarding: forwarding, context: context)
+        clientTopics = ClientTopicOrder(routes: routes, pipeline: pipeline, scheduler: scheduler, context: context)
         delayed = DelayedPublisher(
             store: node.delayed, registry: registry, access: access, routes: routes, pipeline: pipeline,
             admission: admission, drops: drops,
@@ -136,7 +138,9 @@ final class Shard: @unchecked Sendable {
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(admission: admission, pipeline: pipeline, scheduler: scheduler, context: context)
         let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
-        let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
+        let systemEvents = ClientSystemEvents(router: router, rules: rules, order: clientTopics, context: context)
+        let presence = PresenceReporter(
+            ruleEvents: ruleEvents, systemEvents: systemEvents, order: persistence?.presence, context: context)
         authorizer = Authorizer(
             access: access, denials: node.denials, rules: rules, events: ruleEvents, scheduler: scheduler,
             records: persistence?.records,
@@ -150,7 +154,7 @@ final class Shard: @unchecked Sendable {
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, retained: retained,
             review: review, resumes: resumes,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
-            systemEvents: systemEvents, records: persistence?.records, commits: commits, context: context)
+            presence: presence, records: persistence?.records, commits: commits, context: context)
         let authenticator = Authenticator(
             access: access, registry: registry, admission: clientAdmission, authorizer: authorizer, review: review,
             events: ruleEvents, scheduler: scheduler, storage: storage, context: context)
@@ -178,9 +182,12 @@ final class Shard: @unchecked Sendable {
         readClock()
     }
 
-    /// Lets the shards of a node hand sessions to each other. Call it before they run.
+    /// Lets the shards of a node hand sessions and `$SYS` messages to each other. Call it before they run.
     static func connect(_ shards: [Shard]) {
-        for shard in shards { shard.opener.peers = shards.map(\.opener) }
+        for shard in shards {
+            shard.opener.peers = shards.map(\.opener)
+            shard.clientTopics.peers = shards.map(\.clientTopics)
+        }
     }
 
     var index: Int { context.index }
@@ -342,5 +349,6 @@ final class Shard: @unchecked Sendable {
         mailbox.discard()
         handlers.connections.discardAll()
         opener.peers = []
+        clientTopics.peers = []
     }
 }

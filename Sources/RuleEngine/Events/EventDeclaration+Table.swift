@@ -165,7 +165,9 @@ extension EventDeclaration {
                     "reason",
                     [
                         "normal", "disconnect_with_will_message", "kicked", "discarded", "takenover",
-                        "keepalive_timeout", "tcp_closed", "server_shutdown", "node_down", "send_timeout",
+                        "keepalive_timeout", "tcp_closed", "server_shutdown", "use_another_server",
+                        "server_unavailable",
+                        "node_down", "send_timeout",
                         "frame_too_large", "malformed_packet", "protocol_error", "topic_name_invalid",
                         "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized", "validation_failed",
                         "authorization_unavailable", "quota_exceeded",

@@ -40,6 +40,7 @@ struct LinkReceiver {
         withExtendedLifetime(publisher) {
             (cached ?? shard.routes.read(view.topic, hash: hash))._withUnsafeGuaranteedRef { route in
                 guard message.group.count == 0 else { return deliverToGroup(view, of: message, route: route) }
+                if shard.clientTopics.takes(view) { return }
                 pipeline.receiveFromNode(view, route: route)
                 while messages.nextOfSameTopic() {
                     count += 1

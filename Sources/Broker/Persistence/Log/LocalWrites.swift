@@ -51,6 +51,12 @@ final class LocalWrites {
     /// Makes the held output wait for a commit that the shard has made outside its own batch.
     func follow(_ commit: UInt64) { sequence = max(sequence, commit) }
 
+    /// Adds small changes of state to the tick's commit.
+    func write(_ body: (StoreBatch) throws(StorageError) -> Void) throws(StorageError) {
+        if batch.byteCount > Self.commitBytes { commit(writesNow: false) }
+        try body(batch)
+    }
+
     func changeRetained(_ topic: Bytes, _ body: (RetainedTables) throws(StorageError) -> Void) -> StorageEffect {
         guard RetainedTables.stores(topic) else { return [] }
         var effect = StorageEffect.written

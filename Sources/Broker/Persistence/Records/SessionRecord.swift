@@ -32,16 +32,17 @@ struct SessionRecord {
     var owner: String?
     var access: ClientAccess?
     var will: Will?
-    /// Nil while the client is offline.
+    /// The connection whose end has not been raised. [ADR-0067]
     var connection: ConnectionSummary?
     private(set) var details: SessionDetails?
     /// What only versions up to 4 have. An incomplete session was arriving from a node that still has it.
     private(set) var legacy: (sentBelow: UInt64, connectedAt: Int64, isIncomplete: Bool) = (0, 0, false)
 
-    init(_ session: Session) {
+    init(_ session: Session, connection: ConnectionSummary?) {
         (createdAt, leftAt, expiryInterval) = (session.createdAt, session.leftAt, session.expiryInterval)
         (isCleanStart, username, owner) = (session.isCleanStart, session.username, session.owner)
-        (access, will, connection) = (session.access, session.will ?? session.leavingWill, session.connection?.summary)
+        (access, will) = (session.access, session.will ?? session.leavingWill)
+        self.connection = connection
         details = SessionDetails(session)
     }
 
@@ -63,13 +64,7 @@ struct SessionRecord {
         buffer.append(counted: username ?? "")
         buffer.append(counted: owner ?? "")
         if let access { StoredAccess.append(access, to: buffer) }
-        if let connection {
-            for text in [connection.peerHost, connection.peerName, connection.localName] {
-                buffer.append(counted: text)
-            }
-            buffer.append(connection.version.rawValue)
-            buffer.append(littleEndian: connection.connectedAt)
-        }
+        connection?.append(to: buffer)
         let details = details.map { OutputBuffer.encode($0.append) } ?? []
         guard let will else { return details.withUnsafeBytes { buffer.append($0) } }
         buffer.append(littleEndian: will.delay)
@@ -96,11 +91,7 @@ struct SessionRecord {
         if flags & Flag.access != 0 {
             access = StoredAccess.read(&reader, clientID: clientID, username: username, owner: owner)
         }
-        if flags & Flag.connection != 0 {
-            connection = ConnectionSummary(
-                peerHost: reader.text(), peerName: reader.text(), localName: reader.text(),
-                version: ProtocolVersion(rawValue: reader.byte()) ?? .v5, connectedAt: reader.integer())
-        }
+        if flags & Flag.connection != 0 { connection = ConnectionSummary(&reader) }
         if flags & Flag.will != 0 {
             let (delay, hasExpiry, expiry) = (reader.integer(UInt32.self), reader.flag(), reader.integer(UInt32.self))
             guard !reader.hasFailed, let message = StoredMessageCodec.decode(reader.rest) else { return nil }

@@ -7,8 +7,6 @@ import Sessions
 /// The sessions that the log has granted to one shard: builds them, records their changes, and gives them up. Every
 /// session has a holder, which runs its timers, so the machine needs no clock. Confined to its shard. [ADR-0013]
 final class SessionHolder: SessionRecording, SessionOwnership {
-    /// The `reason` of `client.disconnected` for a connection that ended with its node.
-    private static let lostReason = "node_down"
     /// Milliseconds in which the nodes' facts show whether any of them still reaches a fenced node.
     private static let linkReportDelay: Int64 = 2000
 
@@ -20,21 +18,23 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private let requests: SessionRequests
     private let sender: SessionSender
     private let relay: QueueRelay
+    private let presence: PresenceOrder
     private(set) var sessions: [UInt64: Session] = [:]
     /// Grants that wait for another session of the client to end or to arrive.
     private var postponed: Set<UInt64> = []
     /// Some sessions were opened without the log.
     private var hasUnregistered = false
-    /// Those of them whose `client.disconnected` another node has raised.
-    private var reportedLost: Set<ObjectIdentifier> = []
 
-    init(_ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay) {
+    init(
+        _ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay, presence: PresenceOrder
+    ) {
         self.logs = logs
         context = logs.context
         writer = logs.writer
         self.requests = requests
         self.sender = sender
         self.relay = relay
+        self.presence = presence
         unverified = UnverifiedTasks(client: writer.client)
     }
 
@@ -82,7 +82,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         held.hasReadAhead = limit >= 1000
         status.maxInflight = UInt16(clamping: inflight)
         status.window = UInt16(clamping: inflight + (held.hasReadAhead ? min(limit / 4, 1024) : 0))
-        writer.append(.update(epoch: held.epoch, status, record: SessionRecord(session).encoded))
+        let record = SessionRecord(session, connection: presence.openConnection(of: session))
+        writer.append(.update(epoch: held.epoch, status, record: record.encoded))
     }
 
     func save(_ subscription: Subscription, of session: Session) -> Bool {
@@ -102,13 +103,21 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     func delete(_ session: Session) {
-        reportedLost.remove(ObjectIdentifier(session))
-        guard let held = release(session) else { return }
+        guard let held = HeldSession.of(session) else { return }
+        // The record outlasts the session, and must not bring a published will back.
+        if presence.hasWaitingEvents(session), !unverified.contains(epoch: held.epoch) { save(session) }
+        _ = release(session)
         storeRows(of: held)
         let reason = session.endReason ?? .sessionEnded
         let deletion = { [unowned self] in delete(epoch: held.epoch, reason: reason, sentBelow: held.sentBelow) }
-        // The log keeps a waiting will, for the session's next holder.
-        if unverified.contains(epoch: held.epoch) { unverified.add(epoch: held.epoch, deletion) } else { deletion() }
+        presence.end(epoch: held.epoch, of: session.clientID) { [unverified] in
+            // The log keeps a waiting will, for the session's next holder.
+            if unverified.contains(epoch: held.epoch) {
+                unverified.add(epoch: held.epoch, deletion)
+            } else {
+                deletion()
+            }
+        }
     }
 
     private func delete(epoch: UInt64, reason: DropReason, sentBelow: UInt64) {
@@ -160,7 +169,9 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         guard hasUnregistered, writer.client.state.isSuperset(of: [.served, .hasPeers]) else { return }
         let unregistered = shard.sessions.settled.filter { $0.registration == nil && $0.connection != nil }
         hasUnregistered = !unregistered.isEmpty
-        for session in unregistered { requests.register(session) }
+        for session in unregistered {
+            requests.register(session.clientID, owner: session.owner, connectedAt: session.connectedAt)
+        }
     }
 
     // MARK: Grants
@@ -186,7 +197,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         }
         switch claim {
         case .new(let session): restore(session, epoch: epoch, image, record)
-        case .here(let session) where shard.sessions.isSettled(session): granted(epoch: epoch, image, beside: session)
+        case .here(let session) where shard.sessions.isSettled(session):
+            granted(epoch: epoch, image, record, beside: session)
         case .elsewhere(_, let owner):
             shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.granted(epoch: epoch, image) }
         case .here, .missing:
@@ -204,7 +216,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     /// The client has a session here already.
-    private func granted(epoch: UInt64, _ image: SessionImage, beside session: Session) {
+    private func granted(epoch: UInt64, _ image: SessionImage, _ record: SessionRecord?, beside session: Session) {
         if let held = HeldSession.of(session) {
             guard held.epoch < epoch else { return }
             abandon(session, isTakeover: false)
@@ -217,17 +229,18 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             if !session.isTerminated { drop(session) }
             return granted(epoch: epoch, image)
         }
-        guard image.record.isEmpty, !image.status.isPersistent else {
-            delete(epoch: epoch, reason: .cleanStart, sentBelow: 0)
+        presence.reportLost(record, of: session.clientID, epoch: epoch)
+        guard !image.status.isPersistent else {
+            presence.end(epoch: epoch, of: session.clientID) { [unowned self] in
+                delete(epoch: epoch, reason: .cleanStart, sentBelow: 0)
+            }
             return requests.resume(session.clientID)
         }
         let held = hold(session, epoch: epoch)
         held.isRegistering = true
         save(session)
         shard.commits?.whenCommitted { _ in held.isRegistering = false }
-        if reportedLost.remove(ObjectIdentifier(session)) != nil, let connection = session.connection as? Connection {
-            shard.handlers.admission.reportConnected(connection, session)
-        }
+        presence.flush(session)
         requests.resume(session.clientID)
     }
 
@@ -238,11 +251,9 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             record.restore(session, hasAccessControl: node.access != nil)
             session.connectedAt = max(1, image.status.connectedAt)
             if image.status.isPersistent { restoreQueue(of: session, held, image) }
-            if let connection = record.connection {
-                if writer.client.state.contains(.hasPeers) { session.inheritedAt = context.now }
-                shard.handlers.admission.reportDisconnected(connection, session, reason: Self.lostReason)
-            }
-            if session.leftAt == 0 || image.status.shard != context.index { save(session) }
+            if record.connection != nil, logs.hasPeers { session.inheritedAt = context.now }
+            presence.reportLost(record, of: session.clientID, epoch: epoch)
+            if record.connection != nil || session.leftAt == 0 || image.status.shard != context.index { save(session) }
             shard.sessions.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
         } else if image.status.isPersistent || !requests.isWaiting(session.clientID) {
             shard.sessions.terminate(session, reason: .sessionEnded)
@@ -291,6 +302,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         guard !session.isTerminated else {
             return writer.append(.handOver(epoch: 0, client: Array(client), to: holder))
         }
+        guard presence.flush(session) else { return }
         // The next holder would publish the resent QoS 2 message again, unless its flow is recorded first.
         if let owner = session.pendingFlowShard { return flushBroadcasts(of: owner) }
         if session.leavingWill.take() != nil { save(session) }
@@ -311,6 +323,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     func revoked(epoch: UInt64, client: Bytes) {
         postponed.remove(epoch)
         unverified.remove(epoch: epoch)
+        presence.revoked(epoch: epoch, of: nil)
         node.delayed.removeUngranted(of: epoch)
         if let session = sessions[epoch] { abandon(session, isTakeover: !client.isEmpty) }
         guard !client.isEmpty else { return }
@@ -322,14 +335,19 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     func fenced() {
         postponed = []
         unverified.removeAll()
-        for session in Array(sessions.values) {
-            // A client with a will has to connect again, so that it can say that it is online.
-            guard !session.isPersistent, session.will == nil, session.connection != nil else {
+        presence.fenced()
+        for (epoch, session) in sessions {
+            // A client with a will has to connect again, so that it can say that it is online. So does one that has missed
+            // the other nodes' `$SYS` messages.
+            guard !session.isPersistent, session.will == nil, session.connection != nil,
+                !session.subscriptions.values.contains(where: \.isToSystem)
+            else {
                 abandon(session, isTakeover: false)
                 continue
             }
             _ = release(session)
-            reportedLost.insert(ObjectIdentifier(session))
+            presence.revoked(epoch: epoch, of: session)
+            presence.repeatStart(of: session)
             hasUnregistered = true
         }
     }
@@ -337,7 +355,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Closes the connection without events, will or acknowledgements: the session's new holder speaks for it.
     /// - Parameter isTakeover: another connection is known to have the session. A client that is told so may not reconnect.
     private func abandon(_ session: Session, isTakeover: Bool) {
-        _ = release(session)
+        if let held = release(session) { presence.revoked(epoch: held.epoch, of: session) }
         (session.will, session.isAbandoned) = (nil, true)
         if let client = session.writer, client.isHeld || client.heldCount > 0 {
             client.abandonOutput()

@@ -29,11 +29,13 @@ final class SessionRequests: SessionGranting {
     private let context: ShardContext
     private let writer: CommandWriter
     private let registry: ClientRegistry
+    private let presence: PresenceOrder
     private var requests: [ByteString: Request] = [:]
     private var isPolling = false
 
-    init(_ logs: ShardLogs) {
+    init(_ logs: ShardLogs, presence: PresenceOrder) {
         self.logs = logs
+        self.presence = presence
         context = logs.context
         writer = logs.writer
         registry = logs.node.registry
@@ -78,12 +80,11 @@ final class SessionRequests: SessionGranting {
     }
 
     /// Asks for the session of a client that was accepted without the log. It loses to a later connection elsewhere.
-    func register(_ session: Session) {
+    func register(_ clientID: String, owner: String?, connectedAt: Int64) {
         var attach = Attach(
-            client: Array(session.clientID.utf8), owner: session.owner.map { Array($0.utf8) },
-            shard: UInt8(context.index))
-        (attach.isCleanStart, attach.connectedAt) = (true, session.connectedAt)
-        let key = ByteString(session.clientID)
+            client: Array(clientID.utf8), owner: owner.map { Array($0.utf8) }, shard: UInt8(context.index))
+        (attach.isCleanStart, attach.connectedAt) = (true, connectedAt)
+        let key = ByteString(clientID)
         guard requests[key] == nil else { return }
         let request = Request(attach, now: context.now)
         requests[key] = request
@@ -119,9 +120,15 @@ final class SessionRequests: SessionGranting {
             request.attach.isForced = !isHolderUp || context.now - request.busySince >= Self.handOverTimeout
             request.nextAttempt = context.now + (isHolderAsked && !request.attach.isForced ? 250 : 0)
             advance(request, key)
+        // It answers the registration of an earlier connection.
+        case .stale where request.attach.connectedAt == .max && !request.attach.isAbandoned: break
         case .otherUser, .stale:
+            guard request.attach.connectedAt == .max else {
+                closeUnregistered(clientID, refusal, connectedThrough: request.attach.connectedAt)
+                return resume(clientID)
+            }
             requests[key] = nil
-            guard let (client, packet) = request.waiting.first else { return closeUnregistered(clientID, refusal) }
+            guard let (client, packet) = request.waiting.first else { return }
             if refusal == .otherUser { client.refuseSession(packet) } else { client.dropAsStale(packet) }
             for (client, packet) in request.waiting.dropFirst() { shard.opener.open(for: client, packet: packet) }
         }
@@ -136,14 +143,15 @@ final class SessionRequests: SessionGranting {
     /// would speak for that client.
     func close(unregistered session: Session, _ refusal: Attach.Refusal) {
         session.will = nil
+        defer { presence.discardEvents(of: session.clientID, connectedThrough: session.connectedAt) }
         guard refusal == .otherUser else { return shard.sessions.closeForTakeover(session, isDiscarded: true) }
         session.connection?.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
     }
 
-    private func closeUnregistered(_ clientID: String, _ refusal: Attach.Refusal) {
+    private func closeUnregistered(_ clientID: String, _ refusal: Attach.Refusal, connectedThrough time: Int64) {
         guard let session = registry.find(clientID)?.session, shard.sessions.isSettled(session),
-            session.registration == nil
-        else { return }
+            session.registration == nil, session.connectedAt <= time
+        else { return presence.discardEvents(of: clientID, connectedThrough: time) }
         close(unregistered: session, refusal)
     }
 

@@ -39,6 +39,8 @@ package final class SinkAppender {
     private var storedBytes = 0
     /// The frames after these that have a ``RowEvent/requiredEpoch``, by where they begin in the chunk.
     private var conditions: [(offset: Int, epoch: UInt64)] = []
+    /// They are the rows of a connection's events. [ADR-0067]
+    private var isOrderedByLog = false
     /// Where the last frame begins in the chunk; nil if it was dropped.
     private var lastFrame: Int?
     /// The last value of ``lastID`` whose row has failed without an outcome to come.
@@ -97,6 +99,7 @@ package final class SinkAppender {
         }
         if event.requiredEpoch != 0, isStored, !isDropped, output.count > mark {
             conditions.append((mark, event.requiredEpoch))
+            isOrderedByLog = !event.isExactlyOnce
         }
         return !exchange(&isDirty, with: true)
     }
@@ -195,9 +198,9 @@ package final class SinkAppender {
     /// - Parameter isAwaited: an acknowledgement depends on some of them.
     /// - Returns: false if they stay for ``store(into:begin:)``.
     package func replicate(into commands: OutputBuffer, isAwaited: Bool) -> Bool {
-        guard let writer, chunk.buffer.count > storedBytes, writer.usesSharedLog(isAwaited: isAwaited) else {
-            return false
-        }
+        guard let writer, chunk.buffer.count > storedBytes,
+            writer.usesSharedLog(isAwaited: isAwaited, isOrderedByLog: exchange(&isOrderedByLog, with: false))
+        else { return false }
         var offset = storedBytes
         var next = 0
         chunk.buffer.forEachFrame(from: storedBytes) { frame in

@@ -94,6 +94,12 @@ package final class SinkHandle: Sendable {
     /// Whether they have to wait until earlier rows are in the shared log.
     package var delaysRows: Bool { requiresReplication && queue.isMoving }
 
+    /// Whether rows that must be replicated would overtake the node's own, which are on their way or cannot be read.
+    package var wouldReorderRows: Bool { delaysRows || refusesRows && !queue.isSharedLogRefusing }
+
+    /// Whether the node's own rows are on their way into the shared log.
+    package var isMovingRows: Bool { mayReplicate && queue.isMoving }
+
     /// In bytes. A replay leaves half of the buffer to live traffic.
     package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }
 

@@ -251,9 +251,10 @@ package final class ActionQueue: Sendable {
     }
 
     /// Whether the node has to store and send the rows itself.
-    var isFallingBack: Bool {
-        logs.shared.conditions.contains(.refusing) || !logs.isAnnounced || flags.contains(.unattended) || isUnlisted
-    }
+    var isFallingBack: Bool { logs.shared.conditions.contains(.refusing) || lacksSender }
+
+    /// Whether no core would send further rows in the shared log.
+    var lacksSender: Bool { !logs.isAnnounced || flags.contains(.unattended) || isUnlisted }
 
     /// Whether the shared log takes rows, but not as fast as they come.
     package var holdsPublishers: Bool {

@@ -43,9 +43,12 @@ package final class QueueWriter {
         if let local { queue.logs.streams.close(local.queue.id) }
     }
 
-    /// - Parameter isAwaited: an acknowledgement depends on some of the rows.
-    package func usesSharedLog(isAwaited: Bool) -> Bool {
+    /// - Parameters:
+    ///   - isAwaited: an acknowledgement depends on some of the rows.
+    ///   - isOrderedByLog: they are a connection's events, which would be out of date when the node's own buffer is sent.
+    package func usesSharedLog(isAwaited: Bool, isOrderedByLog: Bool = false) -> Bool {
         guard policy != .never, queue.belongsInSharedLog else { return false }
+        if isOrderedByLog, !queue.lacksSender { return true }
         let conditions = queue.logs.shared.conditions
         if isAwaited, policy == .always, conditions.contains(.replicated) { return true }
         return !queue.flags.contains(.hasLocalRows) && !queue.isFallingBack && !conditions.contains(.overfull)

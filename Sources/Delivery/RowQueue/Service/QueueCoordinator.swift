@@ -56,7 +56,9 @@ final class QueueCoordinator {
 
     /// Does what is due.
     /// - Returns: the summary if it has made a pass, and the milliseconds for which the thread may sleep.
-    func poll(_ work: WorkSignal.Work, isDraining: () -> Bool, isStopping: Bool, endsQuorum: Bool) -> (summary: Summary?, delay: Int64) {
+    func poll(_ work: WorkSignal.Work, isDraining: () -> Bool, isStopping: Bool, endsQuorum: Bool) -> (
+        summary: Summary?, delay: Int64
+    ) {
         let now = logs.runtime.now
         let events = logs.shared.takeEvents()
         var (isChanged, grown) = shared.absorb(events)

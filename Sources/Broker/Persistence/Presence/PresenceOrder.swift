@@ -1,0 +1,194 @@
+import Replication
+
+/// Raises the events of a shard's connections in the order in which the session log has the connections. Confined to its
+/// shard. [ADR-0067]
+///
+/// A session's record has the connection whose start was raised and whose end was not. Only the holder raises events, in the
+/// batch that changes the record, and the log takes their rows only under the holder's epoch. While the node cannot be sure
+/// to hold the session, the events wait in the ``PresenceBacklog``.
+final class PresenceOrder: PresenceOrdering {
+    /// The clients whose events one tick raises.
+    private static let stepSize = 1000
+
+    let journal: ConnectionJournal
+
+    private let logs: ShardLogs
+    private let backlog: PresenceBacklog
+    /// The owner. Set before the first tick.
+    unowned(unsafe) var side: PersistentShard!
+    /// By epoch, the sessions that have ended, and are deleted when their events have been raised.
+    private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
+    /// The clients that the current pass over the backlog has not reached.
+    private var due: [String] = []
+
+    init(_ logs: ShardLogs) {
+        self.logs = logs
+        backlog = logs.node.presence
+        journal = ConnectionJournal(logs)
+    }
+
+    private var shard: Shard { logs.shard }
+    private var reporter: PresenceReporter { shard.handlers.admission.presence }
+
+    /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
+    private var canRaise: Bool {
+        let state = logs.state
+        return !state.contains(.hasPeers)
+            || state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
+                && !shard.rules.events.isMovingPresenceRows
+    }
+
+    private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || !logs.hasPeers) }
+
+    func removeAll() { endings = [:] }
+
+    // MARK: Events
+
+    var hasOpenEvents: Bool { journal.isActive || !backlog.isEmpty }
+
+    func commitsWithRecord(of session: Session) -> Bool { session.registration != nil && logs.hasPeers }
+
+    func report(_ event: PresenceEvent, of session: Session) {
+        journal.update(hasListeners: reporter.hasListeners)
+        guard !session.isAbandoned else {
+            journal.record(event)
+            return backlog.removeStart(of: event.clientID)
+        }
+        let epoch = HeldSession.of(session)?.epoch
+        if mayRaise(for: session), !hasWaitingEvents(session) { return raise([event], epoch: epoch) }
+        if !backlog.append(event, epoch: epoch, owner: session.owner, shard: shard.index) {
+            logs.context.lines.warning(
+                "Too many connection events wait for the session log; those of a closed connection are dropped.",
+                metadata: ["limit": "\(PresenceBacklog.maxEvents)"])
+        }
+        // The record must not have a connection whose start is not raised.
+        if !flush(session), event.start != nil { side.holder.save(session) }
+    }
+
+    /// Ends the connection in a record that the node has been granted. The caller changes the record next.
+    func reportLost(_ record: SessionRecord?, of clientID: String, epoch: UInt64) {
+        guard let record, let connection = record.connection, reporter.hasListeners else { return }
+        guard logs.hasPeers || !journal.wasComplete else { return }
+        let end = PresenceEvent(
+            change: .lost(at: logs.context.wall), connection: connection, clientID: clientID, username: record.username,
+            attributes: record.access?.attributes)
+        if canRaise, backlog[clientID]?.recorded == nil { return raise([end], epoch: epoch) }
+        backlog.prepend(end, epoch: epoch)
+    }
+
+    /// The connection that belongs in the session's record.
+    func openConnection(of session: Session) -> ConnectionSummary? {
+        guard let entry = backlog[session.clientID] else { return session.connection?.summary }
+        return entry.recorded?.end.connection
+    }
+
+    func hasWaitingEvents(_ session: Session) -> Bool { backlog[session.clientID] != nil }
+
+    /// Raises the events that wait for a session that the node holds, and saves its record.
+    /// - Returns: false if they still wait.
+    @discardableResult
+    func flush(_ session: Session) -> Bool {
+        guard hasWaitingEvents(session) else { return true }
+        guard mayRaise(for: session) else { return false }
+        raise(backlog.take(of: session.clientID, includesOpen: true), epoch: HeldSession.of(session)?.epoch)
+        side.holder.save(session)
+        return true
+    }
+
+    /// Deletes a session when the events of its ended connections have been raised.
+    func end(epoch: UInt64, of clientID: String, delete: @escaping () -> Void) {
+        guard backlog[clientID] != nil else { return delete() }
+        endings[epoch] = (clientID, delete)
+        if canRaise { finishEnding(epoch) }
+    }
+
+    private func finishEnding(_ epoch: UInt64) {
+        guard let ending = endings.removeValue(forKey: epoch) else { return }
+        raise(backlog.take(of: ending.clientID, includesOpen: false), epoch: epoch)
+        ending.delete()
+    }
+
+    /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
+    private func raise(_ events: [PresenceEvent], epoch: UInt64?) {
+        let rules = shard.rules
+        guard logs.hasPeers else {
+            for event in events {
+                if event.start != nil { journal.record(event) }
+                reporter.raise(event, epoch: nil)
+                guard event.start == nil, journal.isActive else { continue }
+                if rules.pending.storesRows { rules.storeRows() }
+                journal.record(event)
+            }
+            return
+        }
+        rules.withRequiredEpoch(logs.state.contains(.lacksFlowCommands) ? 0 : epoch ?? 0) {
+            for event in events { reporter.raise(event, epoch: epoch) }
+        }
+    }
+
+    // MARK: Losses
+
+    /// The session's next holder raises the end of the connection in its record.
+    func revoked(epoch: UInt64, of session: Session?) {
+        guard let clientID = endings.removeValue(forKey: epoch)?.clientID ?? session?.clientID else { return }
+        backlog.removeRecorded(of: clientID, epoch: epoch)
+    }
+
+    /// The node has lost the sessions that have ended too.
+    func fenced() { for epoch in Array(endings.keys) { revoked(epoch: epoch, of: nil) } }
+
+    /// The client stays connected without its session, whose next holder reports it as gone.
+    func repeatStart(of session: Session) {
+        guard backlog[session.clientID]?.events.last?.start == nil, let connection = session.connection as? Connection
+        else { return }
+        reporter.connected(connection, session, isRepeated: true)
+    }
+
+    /// The log knows of a later connection, whose start has been raised.
+    func discardEvents(of clientID: String, connectedThrough time: Int64) {
+        guard backlog.removeEvents(of: clientID, connectedThrough: time) else { return }
+        logs.context.lines.info(
+            "The events of a connection are dropped: the session log has a later one of its client.",
+            metadata: ["client.id": "\(clientID.escaped)"])
+    }
+
+    // MARK: The backlog
+
+    /// Call it twice a second, and when a leader begins to serve the node.
+    func resume() {
+        // The rules and the persistent subscribers are there by then.
+        guard logs.hasPeers || logs.node.acceptsClients else { return }
+        journal.update(hasListeners: reporter.hasListeners)
+        guard !backlog.isEmpty || !endings.isEmpty, canRaise else { return }
+        for epoch in endings.keys.sorted() { finishEnding(epoch) }
+        shard.rules.handOver()
+        guard due.isEmpty else { return }
+        due = backlog.clientIDs
+        step()
+    }
+
+    private func step() {
+        for _ in 0..<Self.stepSize {
+            guard canRaise, let clientID = due.popLast() else {
+                due = []
+                break
+            }
+            advance(clientID)
+        }
+        shard.rules.handOver()
+        if !due.isEmpty { shard.scheduler.postpone { [unowned self] in step() } }
+    }
+
+    private func advance(_ clientID: String) {
+        let found = logs.node.registry.find(clientID)
+        guard let entry = backlog[clientID], found?.owner ?? entry.shard == shard.index else { return }
+        if let session = found?.session {
+            // One that the log does not know is registered like any other.
+            if shard.sessions.isSettled(session) { flush(session) }
+        } else if !logs.hasPeers {
+            raise(backlog.take(of: clientID, includesOpen: false), epoch: nil)
+        } else if entry.recorded == nil, let last = entry.events.last {
+            side.requests.register(clientID, owner: entry.owner, connectedAt: last.connection.connectedAt)
+        }
+    }
+}
