@@ -245,6 +245,8 @@ import Testing
             }
             #expect(told[1].payload.contains("\"subopts\":{\"nl\":0,\"qos\":2,\"rap\":0,\"rh\":0}"))
             #expect(told[3].payload.contains("\"reason\":\"normal\""))
+            let connectedAt = try #require(told[0].payload.split(separator: ",").first { $0.contains("connected_at") })
+            #expect(told[3].payload.contains(",\(connectedAt),"))
         }
     }
 }

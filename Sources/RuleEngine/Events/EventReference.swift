@@ -26,6 +26,7 @@ package enum EventReference {
         * **Refused**, each with its own message (`SQL103`, `SQL104`): unknown event names, sources other than MQTT,
           `$events/message_publish` (publishes are selected by topic), and the event of message transformation, which does not
           exist here.
+        * The [connection events](../guide/webhook-recipes.md#online-status) of a client are in the order of its connections, on whichever nodes.
         * `$SYS/…` messages trigger no message event while `rule_engine.ignore_sys_message` is true, the default.
         * A column of the kind *word* is a string in output and for `=`; `IN` and `is_str` do not treat it as one. A column
           marked *may be missing* is undefined in some events. Properties are objects keyed by their MQTT names, such as

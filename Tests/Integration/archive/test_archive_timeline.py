@@ -237,3 +237,12 @@ def test_a_message_above_a_subscriber_s_limit_is_dropped_as_too_large(node):
         assert ending(node, small.client_id, "delivery.dropped")[0] == "too_large"
         small.disconnect()
     assert ending(node, small.client_id) == ("normal", None)
+
+
+def test_a_crash_ends_the_connection_of_a_clean_session(sluice):
+    node = serve(sluice, rules=archives(flow={"batch": {"max_wait": "5ms"}}))
+    with Client(node.port, "meter"):
+        ending(node, "meter", "client.connected")
+        node.kill()
+    node.start()
+    assert ending(node, "meter") == ("node_down", None)
