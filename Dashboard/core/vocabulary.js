@@ -68,6 +68,7 @@ export function reason(code) {
       payload_format_invalid: t("the payload is not UTF-8 as declared"),
       qos_not_supported: t("the QoS is not supported"),
       retain_not_supported: t("retained messages are disabled"),
+      messages_missed: t("the client missed messages during an outage between nodes"),
       send_timeout: t("the client stopped reading"),
       idle_timeout: t("the WebSocket was idle for too long"),
       normal_closure: t("the WebSocket closed without a DISCONNECT"),

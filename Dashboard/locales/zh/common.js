@@ -294,6 +294,7 @@ export default {
   Subscribers: "订阅者",
   "Sync time": "磁盘同步耗时",
   "the client sent a packet above the size limit": "客户端发送的报文超过大小上限",
+  "the client missed messages during an outage between nodes": "客户端在节点间中断期间漏收了消息",
   "the client stopped reading": "客户端停止读取数据",
   "The other nodes serve the clients. The table of links, disks and clocks shows the fault.":
     "客户端由其他节点提供服务。故障详情见“连接、磁盘和时钟”表。",

@@ -247,6 +247,9 @@ final class PublishHandler {
         setExpiry(of: &message, packet)
         if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
         let hadSubscribers = forward(message, &publication, on: route, connection)
+        if let round = context.forwardedRound.take(), packet.qos != .atMostOnce {
+            connection.writer.hold(untilForwarded: round)
+        }
         if !publication.storage.isEmpty {
             guard awaitStorage(packet, publication, session, connection) else { return }
             if publication.storage.contains(.queued) { return acknowledgeLater(packet, hadSubscribers, connection) }

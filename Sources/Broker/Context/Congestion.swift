@@ -32,6 +32,8 @@ final class Congestion {
     var lacksFilters = false
     /// They may not all be known, and the session log is unavailable, so such a message is stored to be routed later.
     var routesLater = false
+    /// A QoS 1 or 2 message may still reach a persistent session that its route does not name.
+    var hasUnknownSubscribers: Bool { lacksFilters || routesLater }
     /// The filters of many persistent sessions, each with their number; nil if there is none.
     var broadcasts: TopicIndex<Int>?
     /// The session log is busy with this shard's messages for those filters, so their publishers wait.

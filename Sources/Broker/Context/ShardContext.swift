@@ -28,6 +28,8 @@ final class ShardContext {
     var random: RandomSource
     /// In this tick a client's queue was sent only in part, so its rate depends on how soon its answers are read.
     var hasThrottledClient = false
+    /// Set when a QoS 1 or 2 message is written for another node. Its publisher takes it, and waits for that round of batches.
+    var forwardedRound: UInt64?
 
     /// Monotonic milliseconds at the start of the tick.
     private(set) var now: Int64 = 0

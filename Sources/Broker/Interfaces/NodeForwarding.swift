@@ -25,11 +25,16 @@ protocol NodeForwarding: AnyObject {
     /// Lets another node choose a member of a shared group.
     func forward(
         _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, hop: GroupHop)
+    /// Holds a QoS 1 or 2 message for the route's unreachable nodes, or records that they miss it. [ADR-0068]
+    /// - Returns: whether a subscriber there may still get it.
+    func hold(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool
     func forward(retained message: MessageView, _ stamp: RetainedStamp)
     func forward(deletionOf topic: Bytes, _ stamp: RetainedStamp)
 
     /// The last addition to this node's routes that all other nodes have. The shard is woken when it rises next.
     func confirmedAddition() -> UInt64
+    /// The last ``ShardContext/forwardedRound`` that publishers no longer wait for. The shard is woken when it can rise.
+    func confirmedRound() -> UInt64
 
     /// Handles a batch from another node.
     func receiveBatch(_ bytes: Bytes, lane: MeshLane, from slot: Int)
@@ -40,4 +45,6 @@ protocol NodeForwarding: AnyObject {
     var hasUnpostedBatches: Bool { get }
     /// Clears the ``Congestion`` of links that have caught up.
     func updateCongestion()
+    /// Call it twice a second.
+    func timerTick()
 }

@@ -32,7 +32,7 @@ enum DropReason: Int, CaseIterable {
 /// part of its counter's name.
 enum MessageDropReason: Int, CaseIterable {
     case noSubscribers, expired, banned, deleted
-    /// A node with subscribers was not linked, or its link went down before it acknowledged the message.
+    /// All its known subscribers are on nodes that are down, and it was not sent to them.
     case nodeDown
     /// A declaration or a validation has refused its payload.
     case validationFailed

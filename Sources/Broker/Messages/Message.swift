@@ -105,6 +105,8 @@ struct MessageID: BitwiseCopyable, Hashable {
         low = node << 48 | UInt64(shard) << 40 | number & 0xFF_FFFF_FFFF
     }
 
+    /// 16 bits of a hash of the node's name.
+    var node: UInt64 { low >> 48 }
 }
 
 /// A message that outlives the call in which it arrived: in flight, queued, retained, or on its way to another shard.

@@ -1,3 +1,5 @@
+import DequeModule
+
 /// Holds output back until the WAL has what it acknowledges.
 protocol OutputHolder: AnyObject {
     /// Called when a held writer is flushed.
@@ -6,7 +8,7 @@ protocol OutputHolder: AnyObject {
 }
 
 /// The writers that have output in this tick, those whose sockets are full, and those that wait for other nodes
-/// to confirm a route. Confined to its shard.
+/// to confirm a route or a message. Confined to its shard.
 final class OutputQueue {
     let holder: (any OutputHolder)?
     private var dirty: [PacketWriter] = []
@@ -14,6 +16,8 @@ final class OutputQueue {
     private var unrouted: [PacketWriter] = []
     /// None of these writers has anything to release before this addition is confirmed.
     private var firstAwaitedAddition = UInt64.max
+    /// In the order of the rounds.
+    private var forwarding: Deque<(round: UInt64, writer: PacketWriter)> = []
 
     init(holder: (any OutputHolder)?) { self.holder = holder }
 
@@ -37,6 +41,19 @@ final class OutputQueue {
         guard confirmed >= firstAwaitedAddition else { return }
         firstAwaitedAddition = .max
         for writer in exchange(&unrouted, with: []) { writer.releaseRouted(through: confirmed) }
+    }
+
+    @inline(__always)
+    var awaitsNodes: Bool { !forwarding.isEmpty }
+
+    func add(forwarding writer: PacketWriter, round: UInt64) { forwarding.append((round, writer)) }
+
+    /// - Parameter confirmed: the last round of batches that the other nodes have.
+    func releaseForwarded(through confirmed: UInt64) {
+        while let first = forwarding.first, first.round <= confirmed {
+            forwarding.removeFirst()
+            first.writer.releaseForwarded(through: confirmed)
+        }
     }
 
     /// Flushes every writer, including those that get output meanwhile.
@@ -63,5 +80,6 @@ final class OutputQueue {
         dirty = []
         stalled = []
         unrouted = []
+        forwarding = []
     }
 }

@@ -20,7 +20,7 @@ protocol PacketWriterDelegate: AnyObject {
 /// The sending half of a connection: encodes packets into one buffer, which is written at the end of the tick.
 ///
 /// Output passes through up to four stages: `output` (being gathered), held (waiting for the WAL, in the hands of the
-/// ``OutputHolder``), `unrouted` (waiting until other nodes have a route), and `released` (first in line for the socket).
+/// ``OutputHolder``), `unconfirmed` (waiting until other nodes have a route or a message), and `released` (first in line for the socket).
 /// Confined to its shard.
 final class PacketWriter {
     /// What the client asked for in CONNECT.
@@ -31,6 +31,22 @@ final class PacketWriter {
         var topicAliasMaximum = 0
         /// Request Problem Information.
         var takesReasonStrings = true
+    }
+
+    /// What other nodes have to confirm before output is sent; 0 for nothing.
+    private struct Confirmation: Equatable {
+        /// An addition to this node's routes.
+        var addition: UInt64 = 0
+        /// A round of this shard's batches.
+        var round: UInt64 = 0
+
+        @inline(__always)
+        var isPending: Bool { addition | round != 0 }
+
+        mutating func subtract(_ confirmed: Confirmation) {
+            if addition <= confirmed.addition { addition = 0 }
+            if round <= confirmed.round { round = 0 }
+        }
     }
 
     var version = ProtocolVersion.v5
@@ -56,7 +72,7 @@ final class PacketWriter {
     private var isAbandoned = false
     /// Buffers that the holder has. Later output must follow them.
     private(set) var heldCount = 0
-    /// Bytes in held, unrouted and released buffers.
+    /// Bytes in held, unconfirmed and released buffers.
     private var heldBytes = 0
 
     private let context: ShardContext
@@ -69,10 +85,10 @@ final class PacketWriter {
     }
     /// Owned by `output`. [ADR-0016]
     private var unretainedOutput: Unmanaged<OutputBuffer>?
-    /// Oldest first, each with the addition to this node's routes that it waits for.
-    private var unrouted: [(addition: UInt64, bytes: OutputBuffer)] = []
-    /// The one that further output waits for; 0 for none.
-    private var awaitedAddition: UInt64 = 0
+    /// Oldest first.
+    private var unconfirmed: [(awaited: Confirmation, bytes: OutputBuffer)] = []
+    /// What further output waits for.
+    private var awaited = Confirmation()
     private var released: OutputBuffer?
     private var aliases: OutboundAliases?
     private var isDirty = false
@@ -106,7 +122,7 @@ final class PacketWriter {
 
     var hasBuffer: Bool { output != nil }
 
-    var isDrained: Bool { output == nil && heldCount == 0 && unrouted.isEmpty && released == nil }
+    var isDrained: Bool { output == nil && heldCount == 0 && unconfirmed.isEmpty && released == nil }
 
     /// The peer has gone, so messages are queued in the session.
     func stopMessages() { highWaterMark = 0 }
@@ -254,7 +270,7 @@ final class PacketWriter {
         isDirty = false
         guard !isAbandoned else { return }
         if isHeld || heldCount > 0, queue.holder?.holdBack(self) == true { return }
-        guard awaitedAddition == 0 else { return holdUnrouted() }
+        guard !awaited.isPending else { return holdUnconfirmed() }
         if released != nil {
             writeReleased()
             // Messages that were sent meanwhile may be held in their turn.
@@ -350,7 +366,7 @@ final class PacketWriter {
         assert(heldCount > 0, "A held buffer is returned once.")
         heldCount -= 1
         if heldCount == 0, !isHeld { awaitsRouting = false }
-        guard awaitedAddition == 0 else { return appendUnrouted(bytes) }
+        guard !awaited.isPending else { return appendUnconfirmed(bytes) }
         appendReleased(bytes)
         writeReleased()
         // A client that keeps publishing always has held output, so its queue cannot wait for the output to drain.
@@ -369,41 +385,53 @@ final class PacketWriter {
     // MARK: Output that waits for other nodes
 
     /// Whether a SUBACK may be waiting until the other nodes have its route, or its filter from the session log.
-    var isAwaitingRoutes: Bool { awaitedAddition != 0 || awaitsRouting }
+    var isAwaitingRoutes: Bool { awaited.addition != 0 || awaitsRouting }
 
     /// Holds the output from this tick on, until all other nodes have an addition to this node's routes.
     func hold(untilRouted addition: UInt64) {
-        if awaitedAddition == 0 { queue.add(unrouted: self, addition: addition) }
-        awaitedAddition = max(awaitedAddition, addition)
+        if awaited.addition == 0 { queue.add(unrouted: self, addition: addition) }
+        awaited.addition = max(awaited.addition, addition)
     }
 
-    /// Sends the output that waits for no later addition.
+    /// Holds the output from this tick on, until the other nodes have a round of batches. [ADR-0068]
+    @inline(__always)
+    func hold(untilForwarded round: UInt64) {
+        guard round > awaited.round else { return }
+        awaited.round = round
+        queue.add(forwarding: self, round: round)
+    }
+
     func releaseRouted(through confirmed: UInt64) {
-        let count = unrouted.prefix { $0.addition <= confirmed }.count
-        for (_, bytes) in unrouted[..<count] { appendReleased(bytes) }
-        unrouted.removeFirst(count)
-        if awaitedAddition <= confirmed {
-            assert(unrouted.isEmpty, "No buffer waits for a later addition than the writer.")
-            awaitedAddition = 0
-            unrouted = []
-        } else {
-            queue.add(unrouted: self, addition: unrouted.first?.addition ?? awaitedAddition)
+        if awaited.addition > confirmed {
+            let next = unconfirmed.first { $0.awaited.addition > confirmed }?.awaited ?? awaited
+            queue.add(unrouted: self, addition: next.addition)
         }
+        release(Confirmation(addition: confirmed))
+    }
+
+    func releaseForwarded(through confirmed: UInt64) { release(Confirmation(round: confirmed)) }
+
+    /// Sends the output that waits for nothing else.
+    private func release(_ confirmed: Confirmation) {
+        awaited.subtract(confirmed)
+        for index in unconfirmed.indices { unconfirmed[index].awaited.subtract(confirmed) }
+        let count = unconfirmed.firstIndex { $0.awaited.isPending } ?? unconfirmed.count
+        for index in 0..<count { appendReleased(unconfirmed[index].bytes) }
+        unconfirmed.removeFirst(count)
+        assert(awaited.isPending || unconfirmed.isEmpty, "No buffer waits for more than the writer.")
         guard count > 0, !isAbandoned else { return }
         writeReleased()
         if released == nil, !isDrained { delegate?.sendQueued() }
     }
 
-    private func holdUnrouted() {
+    private func holdUnconfirmed() {
         guard let buffer = output.take() else { return }
         heldBytes += buffer.count
-        appendUnrouted(buffer)
+        appendUnconfirmed(buffer)
     }
 
-    private func appendUnrouted(_ bytes: OutputBuffer) {
-        guard let last = unrouted.last, last.addition == awaitedAddition else {
-            return unrouted.append((awaitedAddition, bytes))
-        }
+    private func appendUnconfirmed(_ bytes: OutputBuffer) {
+        guard let last = unconfirmed.last, last.awaited == awaited else { return unconfirmed.append((awaited, bytes)) }
         last.bytes.append(bytes.bytes)
         context.buffers.giveBack(bytes)
     }
@@ -424,7 +452,7 @@ final class PacketWriter {
         context.buffers.giveBack(buffer)
         if output != nil {
             scheduleFlush()
-        } else if heldCount == 0, unrouted.isEmpty {
+        } else if heldCount == 0, unconfirmed.isEmpty {
             delegate?.backlogEased()
             delegate?.outputDrained()
         }

@@ -113,11 +113,14 @@ final class PublishPipeline {
         } else if congestion.routesLater, message.traits.qos > 0 {
             publication.storage.formUnion(routeLater(message, route: route))
         }
-        let missesNode = route.hasUnreachableSubscribers && message.traits.qos > 0
-        if missesNode { reportNodeDown(message) }
+        let missesNodes = route.hasUnreachableNodes && message.traits.qos > 0
+        let isHeld = missesNodes && forwarding?.hold(message, &publication, route: route) == true
         guard route.hasSubscribers else {
-            if missesNode { return false }
-            if congestion.lacksFilters, message.traits.qos > 0 { return true }
+            if isHeld || congestion.hasUnknownSubscribers && message.traits.qos > 0 { return true }
+            if missesNodes, route.unreachable.hasSubscribers {
+                delivery.drops.dropped(message, reason: .nodeDown)
+                return false
+            }
             // A consuming rule counts as a subscriber.
             if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
             // [EMQX metrics: messages.dropped]
@@ -137,12 +140,6 @@ final class PublishPipeline {
     @inline(never)
     private func routeLater(_ message: MessageView, route: Route) -> StorageEffect {
         route.groups.contains(where: \.hasStored) ? [] : queues?.routeLater(message) ?? []
-    }
-
-    @inline(never)
-    private func reportNodeDown(_ message: MessageView) {
-        context.counters.countMessagesDropped(.nodeDown)
-        if rules.events.wantsDropped { rules.events.messageDropped(message, reason: MessageDropReason.nodeDown.text) }
     }
 
     // MARK: Messages of the broker itself

@@ -15,6 +15,21 @@ struct LocalTarget {
     var movedAt: UInt64
 }
 
+/// The nodes that a route cannot reach, by slot. [ADR-0068]
+struct UnreachableNodes {
+    /// The nodes in an outage, whatever their routes: they may have new subscribers.
+    var outages: UInt64 = 0
+    /// Those of them for which messages are held.
+    var awaited: UInt64 = 0
+    /// The nodes with subscribers that do not get QoS 1 and 2 from the session log, outside shared groups.
+    var subscribed: UInt64 = 0
+    /// The shared groups that have no member elsewhere, each with its nodes.
+    var groups: [(group: SharedGroup, nodes: UInt64)] = []
+
+    var hasSubscribers: Bool { subscribed != 0 || !groups.isEmpty }
+    var isEmpty: Bool { outages == 0 && !hasSubscribers }
+}
+
 /// A route while it is being matched.
 struct RouteDraft {
     var epoch: UInt64 = 0
@@ -25,7 +40,7 @@ struct RouteDraft {
     /// A bit for each other node that subscribes.
     var remoteNodes: UInt64 = 0
     var liveNodes: UInt64 = 0
-    var hasUnreachableSubscribers = false
+    var unreachable = UnreachableNodes()
     var storedQoS: UInt8?
     var groups: [GroupSnapshot] = []
 
@@ -64,7 +79,7 @@ struct RouteDraft {
     /// Keeps the buffers for the next match.
     fileprivate mutating func reset() {
         (remoteShards, liveShards, remoteNodes, liveNodes, storedQoS) = (0, 0, 0, 0, nil)
-        hasUnreachableSubscribers = false
+        if !unreachable.isEmpty { unreachable = UnreachableNodes() }
         if !groups.isEmpty { groups.removeAll(keepingCapacity: true) }
         if !positions.isEmpty { positions.removeAll(keepingCapacity: true) }
     }
@@ -110,8 +125,9 @@ final class Route {
     /// The same two for other nodes, by slot.
     private(set) var remoteNodes: UInt64 = 0
     private(set) var liveNodes: UInt64 = 0
-    /// A node whose link has just gone down has subscribers that do not get QoS 1 and 2 from the session log.
-    private(set) var hasUnreachableSubscribers = false
+    private(set) var unreachable = UnreachableNodes()
+    /// The same for the message path.
+    private(set) var hasUnreachableNodes = false
     /// The highest QoS with which a persistent session on any node subscribes, outside shared groups; nil if none does.
     private(set) var storedQoS: UInt8?
     private(set) var groups: [GroupSnapshot] = []
@@ -148,7 +164,10 @@ final class Route {
         (self.number, self.generation, epoch, self.rules) = (number, generation, draft.epoch, rules)
         (remoteShards, liveShards) = (draft.remoteShards, draft.liveShards)
         (remoteNodes, liveNodes, storedQoS) = (draft.remoteNodes, draft.liveNodes, draft.storedQoS)
-        hasUnreachableSubscribers = draft.hasUnreachableSubscribers
+        if hasUnreachableNodes || !draft.unreachable.isEmpty {
+            unreachable = draft.unreachable
+            hasUnreachableNodes = !unreachable.isEmpty
+        }
         if !groups.isEmpty || !draft.groups.isEmpty { swap(&groups, &draft.groups) }
         storage.baseAddress?.deinitialize(count: targetCount)
         targetCount = draft.targets.count

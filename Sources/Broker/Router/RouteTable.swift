@@ -32,6 +32,9 @@ final class RouteTable {
     /// By filter, the number of rules and payload checks that have it.
     private var ruleFilters: [String: Int] = [:]
     private var checks: [InstalledCheck] = []
+    /// See ``UnreachableNodes``.
+    var outages: UInt64 = 0
+    var awaitedNodes: UInt64 = 0
 
     // MARK: Reading
 
@@ -42,6 +45,8 @@ final class RouteTable {
         matches: inout RouteMatches
     ) {
         draft.epoch = epoch
+        draft.unreachable.outages = outages
+        draft.unreachable.awaited = awaitedNodes
         index.match(topic) { element in
             switch element.pointee.target {
             case .session(let session, let options):
@@ -59,13 +64,13 @@ final class RouteTable {
                 if !snapshot.isEmpty || snapshot.hasStored {
                     draft.groups.append(snapshot)
                 } else {
-                    draft.hasUnreachableSubscribers = true
+                    draft.unreachable.groups.append((snapshot.group, snapshot.group.nodes))
                 }
             case .nodes(let subscribers):
                 let (nodes, stored) = subscribers._withUnsafeGuaranteedRef { ($0.nodes, $0.stored) }
                 draft.remoteNodes |= nodes & reachable
                 draft.liveNodes |= nodes & reachable & ~stored
-                if nodes & ~reachable & ~stored != 0 { draft.hasUnreachableSubscribers = true }
+                draft.unreachable.subscribed |= nodes & ~reachable & ~stored
             case .stored(let qos): draft.addStored(qos: qos)
             case .rule(let rule): matches.rules.add(rule)
             case .check(let check): matches.checks.add(check)
@@ -108,8 +113,7 @@ final class RouteTable {
                 case .nodes(let subscribers): nodes |= subscribers.takeUnretainedValue().nodes
                 case .group(let unretained):
                     let group = unretained.takeUnretainedValue()
-                    let remote = group.remote.reduce(0 as UInt64) { $0 | 1 << UInt64($1.slot) }
-                    routes.append(("$share/\(group.key.group)/\(text)", remote, !group.members.isEmpty))
+                    routes.append(("$share/\(group.key.group)/\(text)", group.nodes, !group.members.isEmpty))
                 case .rule, .check, .stored: break
                 }
             }

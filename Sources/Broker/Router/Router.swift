@@ -163,12 +163,24 @@ final class Router: @unchecked Sendable {
         }
     }
 
-    /// Another node can be reached from now on, or can't: its routes count at once, all of them.
-    func setReachable(_ slot: Int, _ isReachable: Bool) {
-        if isReachable {
-            reachableNodes.bitwiseOr(1 << UInt64(slot), ordering: .acquiringAndReleasing)
-        } else {
-            reachableNodes.bitwiseAnd(~(1 << UInt64(slot)), ordering: .acquiringAndReleasing)
+    /// How messages get to another node.
+    enum Reach {
+        case linked
+        /// It is in an outage, and its subscribers' messages are held.
+        case awaited
+        /// It is in an outage, and only the topics that it misses are recorded.
+        case missing
+        case down
+    }
+
+    /// Applies to all routes of the node at once.
+    func setReach(_ reach: Reach, of slot: Int) {
+        let bit: UInt64 = 1 << UInt64(slot)
+        func set(_ mask: UInt64, _ isSet: Bool) -> UInt64 { isSet ? mask | bit : mask & ~bit }
+        lock.write {
+            reachableNodes.store(set(reachableNodes.load(ordering: .relaxed), reach == .linked), ordering: .releasing)
+            table.outages = set(table.outages, reach == .awaited || reach == .missing)
+            table.awaitedNodes = set(table.awaitedNodes, reach == .awaited)
         }
         wildGeneration.wrappingAdd(1, ordering: .acquiringAndReleasing)
     }
@@ -189,8 +201,8 @@ final class Router: @unchecked Sendable {
 
     /// Fills an empty draft with the topic's route, as that shard sees it. In a tick of that shard.
     func match(_ topic: Bytes, on shard: Int, into draft: inout RouteDraft, matches: inout RouteMatches) {
-        let reachable = reachableNodes.load(ordering: .acquiring)
         lock.read(on: shard) {
+            let reachable = reachableNodes.load(ordering: .relaxed)
             table.match(topic, on: shard, reachable: reachable, into: &draft, matches: &matches)
         }
         draft.joinTargets()

@@ -35,6 +35,9 @@ final class SharedGroup: @unchecked Sendable {
         name = key.name
     }
 
+    /// The other nodes with members, by slot.
+    var nodes: UInt64 { remote.reduce(0) { $0 | 1 << UInt64($1.slot) } }
+
     func set(_ node: RemoteNode, to value: RouteValue?) {
         remote.removeAll { $0.slot == node.slot }
         guard let value else { return }

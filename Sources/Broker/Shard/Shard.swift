@@ -296,6 +296,7 @@ final class Shard: @unchecked Sendable {
         sessions.passOnSharedBacklogs()
         delivery.sendLateRetained()
         persistence?.timerTick()
+        forwarding?.timerTick()
         admission.timerTick()
         ticksUntilSweep -= 1
         if ticksUntilSweep <= 0 {
@@ -327,6 +328,7 @@ final class Shard: @unchecked Sendable {
             // The batches precede the acknowledgements, so that an acknowledged client can rely on the other shards.
             outboxes.post(hasSpareTime: hasSpareTime, output: output)
             forwarding?.postBatches()
+            if output.awaitsNodes, let forwarding { output.releaseForwarded(through: forwarding.confirmedRound()) }
             output.flush()
         } while !outboxes.isEmpty || pipeline.hasDeferred || committer?.hasUncommittedWrites == true
             || forwarding?.hasUnpostedBatches == true

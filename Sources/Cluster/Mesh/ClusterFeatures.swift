@@ -25,4 +25,6 @@ package enum ClusterFeatures {
     package static let secrets: UInt32 = 9
     /// Rules know `$events/message_queued`, and the session log records which messages have had it.
     package static let queuedEvents: UInt32 = 9
+    /// Nodes number the batches that have QoS 1 or 2 messages, and resend them after an outage.
+    package static let outages: UInt32 = 9
 }

@@ -17,6 +17,8 @@ package struct ClusterTimeouts: Sendable, Equatable {
 
     /// A node's answer is awaited for so long, by when a silent node has been declared down.
     package var answer: Int64 { silence + 2000 }
+    /// The QoS 1 and 2 messages for a silent node's clean sessions are held for so long.
+    package var outage: Int64 { scaled(30_000) }
 
     // MARK: Raft
 

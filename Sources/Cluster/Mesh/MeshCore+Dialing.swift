@@ -89,7 +89,7 @@ extension MeshCore {
         let hasEnded = peer.refusedConnections >= 2
         let isGone = hasEnded || failure.refusal?.endsMembership == true
         if isGone { activity.setSilent(false, peer.name) }
-        if peer.isUp, peer.link == nil, isGone { takeDown(peer, failure.text) }
+        if peer.isUp, peer.link == nil, isGone { takeDown(peer, failure.text, loss: hasEnded ? .gone : .refused) }
         dial(peer, afterMilliseconds: retry(peer))
     }
 

@@ -40,7 +40,8 @@ extension MeshCore {
         if peer.isUp {
             let restarted = peer.peer?.incarnation != hello.incarnation
             settle(
-                peer, restarted ? "the node was restarted" : "the node declared this node down")
+                peer, restarted ? "the node was restarted" : "the node declared this node down",
+                loss: restarted ? .gone : .silent)
         }
         if peer.peer?.incarnation != hello.incarnation { activity.forgetSending(to: hello.nodeID) }
         var identity = hello.peer(slot: peer.slot)
@@ -89,18 +90,20 @@ extension MeshCore {
     }
 
     /// Declares a node down, and closes its link.
-    /// - Parameter isOrderly: whether a stop or a change of the membership is the cause.
-    func takeDown(_ peer: PeerState, _ reason: String, isOrderly: Bool = false) {
-        settle(peer, reason, isOrderly: isOrderly)
+    func takeDown(_ peer: PeerState, _ reason: String, loss: MeshLoss = .silent) {
+        settle(peer, reason, loss: loss)
         peer.link?.connection.close(reason)
         if peer.isWanted { dialSoon(peer) }
     }
 
-    private func settle(_ peer: PeerState, _ reason: String, isOrderly: Bool = false) {
+    private func settle(_ peer: PeerState, _ reason: String, loss: MeshLoss) {
         guard peer.isUp, let identity = peer.peer else { return }
+        let isOrderly = loss == .orderly
         peer.association = 0
         peer.peer = nil
         peer.outbox.close()
+        _ = peer.outbox.drain(into: peer.lanes)  // an overflow no longer matters
+        let unacknowledged = peer.lanes.map { $0.unacknowledged.map(\.buffer) }
         for lane in peer.lanes { lane.reset() }
         note(peer, reason)
         publish()
@@ -108,7 +111,9 @@ extension MeshCore {
             level: isOrderly ? .notice : .warning, isOrderly ? "The link to a node was closed." : "A node is down.",
             metadata: ["peer.name": "\(peer.name)", "reason": "\(reason)"])
         if !isOrderly { closeRaftStreams(of: identity, reason) }
-        for owner in owners { owner?.down(identity) }
+        for (owner, batches) in zip(owners, unacknowledged) {
+            owner?.down(identity, loss: loss, unacknowledged: batches)
+        }
     }
 
     /// Streams have no keep-alive. One to a process that is gone would lose the next message, and after a partition TCP's
@@ -230,7 +235,7 @@ extension MeshCore {
             !mayStay(peer.link?.hello)
         {
             peer.link?.connection.close(MeshRefusal.otherID.explanation)
-            takeDown(peer, MeshRefusal.otherID.explanation)
+            takeDown(peer, MeshRefusal.otherID.explanation, loss: .refused)
         } else if isNew, peer.link == nil, !peer.isDialing {
             peer.failures = 0
             dialSoon(peer)
@@ -245,7 +250,7 @@ extension MeshCore {
             link.endWhenAnswered(reason)
         }
         peer.link?.connection.close(reason)
-        takeDown(peer, reason, isOrderly: true)
+        takeDown(peer, reason, loss: .orderly)
         guard !retired.contains(peer.name) else { return }
         retired.append(peer.name)
 
@@ -261,7 +266,7 @@ extension MeshCore {
         options.epoch = epoch
         for peer in slots.compactMap({ $0 }) {
             peer.link?.connection.close("this node's identity has changed")
-            takeDown(peer, "this node's identity has changed", isOrderly: true)
+            takeDown(peer, "this node's identity has changed", loss: .orderly)
         }
         for stream in streams { stream.close("this node's identity has changed") }
         for connection in opening { connection.close("this node's identity has changed") }
@@ -273,7 +278,7 @@ extension MeshCore {
         options.epoch = epoch
         for peer in slots.compactMap({ $0 }) {
             guard let hello = peer.lastHello, hello.role == .core, hello.epoch < epoch else { continue }
-            takeDown(peer, MeshRefusal.oldEpoch.explanation)
+            takeDown(peer, MeshRefusal.oldEpoch.explanation, loss: .refused)
         }
     }
 
@@ -294,7 +299,7 @@ extension MeshCore {
         for peer in slots.compactMap({ $0 }) {
             peer.dialTask?.cancel()
             let link = peer.link
-            settle(peer, "this node is stopping", isOrderly: true)
+            settle(peer, "this node is stopping", loss: .orderly)
             link?.sayGoodbye()
         }
         for link in guestLinks { link.connection.closeAfterFlush("stopped") }

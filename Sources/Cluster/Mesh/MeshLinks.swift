@@ -66,6 +66,18 @@ package enum MeshError: Error, Sendable, Equatable {
     case refused(String)
 }
 
+/// How a node went down.
+package enum MeshLoss: Sendable {
+    /// One of the two nodes was stopped, or has left the cluster.
+    case orderly
+    /// One of them does not accept the other as a member.
+    case refused
+    /// It has restarted, or its address refuses connections.
+    case gone
+    /// It may still be running.
+    case silent
+}
+
 /// What a lane's owner is told. All calls come on the mesh's thread, one after another: `up`, then what was received, then
 /// `down`. Must be short, and must not block.
 package protocol MeshLaneOwner: AnyObject, Sendable {
@@ -78,6 +90,13 @@ package protocol MeshLaneOwner: AnyObject, Sendable {
     /// It has been silent for the failure detection's time, has restarted, or has been removed. What was not acknowledged may
     /// or may not have arrived.
     func down(_ peer: MeshPeer)
+    /// The same with details. By default it calls ``down(_:)``.
+    /// - Parameter unacknowledged: the lane's batches, oldest first. They belong to the owner again.
+    func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer])
+}
+
+extension MeshLaneOwner {
+    package func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer]) { down(peer) }
 }
 
 /// The links between this node and all others: authenticated, encrypted, bounded. Thread-safe.
@@ -89,7 +108,7 @@ package protocol MeshLinks: AnyObject, Sendable {
     ///
     /// - Parameter association: the ``MeshPeer/association`` that it is written for, by a thread that may not have heard yet of a
     ///   `down` and the next `up`; nil for whichever there is.
-    /// - Returns: the batch's number on this lane, from 1; 0 when the node is not up, or is so anew, and the batch has been dropped.
+    /// - Returns: the batch's number on this lane, from 1; 0 when the node is not up, or is so anew. The caller keeps the buffer then.
     func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane, association: UInt64?) -> UInt64
 
     /// Acknowledges what has come from that node without the usual delay, because it waits for that.

@@ -170,7 +170,7 @@ extension EventDeclaration {
                         "node_down", "send_timeout",
                         "frame_too_large", "malformed_packet", "protocol_error", "topic_name_invalid",
                         "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized", "validation_failed",
-                        "authorization_unavailable", "quota_exceeded",
+                        "authorization_unavailable", "quota_exceeded", "messages_missed",
                     ]
                 )
             ],

@@ -71,6 +71,7 @@ final class LocalMesh: MeshLinks {
         var links: [Int: UInt64] = [:]
         var numbers: [Int: [MeshLane: UInt64]] = [:]
         var backlog: [Int: Int] = [:]
+        var unacknowledged: [Int: [MeshLane: [[UInt8]]]] = [:]
         /// What came before the lane had an owner.
         var early: [MeshLane: [([UInt8], MeshPeer)]] = [:]
     }
@@ -99,7 +100,7 @@ final class LocalMesh: MeshLinks {
 
     var peer: MeshPeer {
         MeshPeer(
-            name: name, role: .core, incarnation: 1, nodeID: UInt64(slot), version: "test",
+            name: name, role: .core, incarnation: UInt64(slot) + 1, nodeID: UInt64(slot), version: "test",
             featureLevel: ClusterFeatures.level, slot: slot)
     }
 
@@ -154,13 +155,20 @@ final class LocalMesh: MeshLinks {
     fileprivate func linkDown(_ other: LocalMesh) {
         let peer = other.peer
         queue.async { [self, peer] in
-            let owners = state.withLock { state in
+            let (owners, batches) = state.withLock { state in
                 state.peers[peer.slot] = nil
                 state.links[peer.slot] = nil
                 state.backlog[peer.slot] = 0
-                return MeshLane.allCases.compactMap { state.owners[$0] }
+                return (state.owners, state.unacknowledged.removeValue(forKey: peer.slot))
             }
-            for owner in owners { owner.down(peer) }
+            for lane in MeshLane.allCases {
+                let buffers = (batches?[lane] ?? []).map { bytes in
+                    let buffer = OutputBuffer()
+                    buffer.append(bytes)
+                    return buffer
+                }
+                owners[lane]?.down(peer, loss: .silent, unacknowledged: buffers)
+            }
         }
     }
 
@@ -175,6 +183,7 @@ final class LocalMesh: MeshLinks {
             let number = (state.numbers[slot]?[lane] ?? 0) + 1
             state.numbers[slot, default: [:]][lane] = number
             state.backlog[slot, default: 0] += bytes.count
+            state.unacknowledged[slot, default: [:]][lane, default: []].append(bytes)
             target.enqueue(from: self.slot, lane) { [self] in
                 guard network.link(self.slot, slot) == link else { return }
                 target.receive(bytes, lane, from: peer)
@@ -196,6 +205,7 @@ final class LocalMesh: MeshLinks {
         guard network.link(slot, peer.slot) == link else { return }
         let owner = state.withLock { state in
             state.backlog[peer.slot, default: 0] -= count
+            state.unacknowledged[peer.slot]?[lane]?.removeFirst()
             return state.owners[lane]
         }
         owner?.acknowledged(upTo: number, by: peer)

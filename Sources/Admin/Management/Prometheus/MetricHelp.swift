@@ -82,7 +82,7 @@ enum MetricHelp {
         "messages.dropped.expired": "Messages that expired while delayed or queued for another node",
         "messages.dropped.banned": "Delayed messages dropped because their publisher was banned",
         "messages.dropped.deleted": "Delayed messages that an operator deleted",
-        "messages.dropped.node_down": "QoS 1 and 2 messages for subscribers on a node whose link went down",
+        "messages.dropped.node_down": "QoS 1 and 2 messages whose only subscribers were on nodes that were down",
         "messages.dropped.node_queue_full": "Messages dropped because the queue for another node was full",
         "messages.dropped.node_removed": "Messages queued for a node that was removed from the cluster",
         "messages.dropped.await_pubrel_timeout": "QoS 2 messages whose PUBREL timed out",

@@ -8,11 +8,10 @@ struct LinkReceiver {
     let shard: Shard
     let hub: NodeLinks
 
-    /// Nothing in the batch has been checked.
-    func receiveMessages(_ bytes: Bytes, from slot: Int) {
-        guard bytes.count >= MessageBatch.headerBytes else { return }
-        let (difference, overflows) = shard.context.wall.subtractingReportingOverflow(MessageBatch.wall(of: bytes))
-        var messages = MessageBatch.messages(of: bytes, lead: overflows ? 0 : difference)
+    /// Only the length of the batch has been checked.
+    func receiveMessages(_ bytes: Bytes, kind: MessageBatch, from slot: Int) {
+        let lead = MessageBatch.lead(of: bytes, wall: shard.context.wall)
+        var messages = LinkMessage.Reader(kind.body(of: bytes), lead: lead)
         var (count, isDeliverable) = (0, true)
         while isDeliverable, messages.next() {
             count += 1
@@ -53,7 +52,7 @@ struct LinkReceiver {
     }
 
     /// Another node has left the choice of a group's member to this one.
-    private func deliverToGroup(_ view: MessageView, of message: LinkMessage, route: Route) {
+    func deliverToGroup(_ view: MessageView, of message: LinkMessage, route: Route) {
         var publication = Publication()
         let hop = GroupHop(encoded: message.passes)
         let group = route.groups.first { $0.group.name.withUnsafeBytes { compareBytes($0, message.group) == 0 } }

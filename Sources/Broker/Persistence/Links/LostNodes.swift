@@ -3,19 +3,20 @@ import Mesh
 /// Remembers for a while the nodes whose links have gone down. Thread-safe. [ADR-0012]
 ///
 /// Such a node may still serve clients, until it or this node stops being ready. Its routes stay in the router meanwhile,
-/// unreachable, so that the messages that its subscribers miss are counted. Its retained messages come by way of other nodes.
+/// unreachable, so that its subscribers' messages are held or counted. Its retained messages come by way of other nodes.
 final class LostNodes: Sendable {
     /// Milliseconds between two comparisons of the retained messages.
     private static let comparisonInterval: Int64 = 5000
-    /// A node is forgotten with the last of them.
-    private static let comparisons = 3
+    /// Milliseconds for which a node is remembered, unless messages are held for it.
+    static let standardDuration: Int64 = 15_000
 
     private struct Lost {
         let node: RemoteNode
         var routes: PeerRoutes
         /// Monotonic milliseconds.
         var nextComparison: Int64
-        var comparisonsLeft = LostNodes.comparisons
+        /// It is forgotten with the first comparison from then on.
+        let expiresAt: Int64
     }
 
     private let router: Router
@@ -24,15 +25,19 @@ final class LostNodes: Sendable {
 
     init(router: Router) { self.router = router }
 
-    func add(_ node: RemoteNode, routes: PeerRoutes, now: Int64) {
+    func add(_ node: RemoteNode, routes: PeerRoutes, now: Int64, duration: Int64) {
         nodes.withLock { nodes in
             assert(nodes[node.slot] == nil, "A node comes up before it goes down again.")
-            nodes[node.slot] = Lost(node: node, routes: routes, nextComparison: now + Self.comparisonInterval)
+            nodes[node.slot] = Lost(
+                node: node, routes: routes, nextComparison: now + Self.comparisonInterval, expiresAt: now + duration)
         }
     }
 
     /// Call it before the slot is reachable again.
     func forget(_ slot: Int) { nodes.withLock { forget(slot, in: &$0) } }
+
+    /// For a node that has returned. The routes stay in the router.
+    func takeRoutes(of slot: Int) -> PeerRoutes? { nodes.withLock { $0.removeValue(forKey: slot)?.routes } }
 
     /// Call it twice a second.
     /// - Returns: whether the retained messages are to be compared with the remaining nodes.
@@ -41,8 +46,7 @@ final class LostNodes: Sendable {
             let due = nodes.filter { now >= $0.value.nextComparison }.keys.sorted()
             for slot in due {
                 nodes[slot]?.nextComparison = now + Self.comparisonInterval
-                nodes[slot]?.comparisonsLeft -= 1
-                if nodes[slot]?.comparisonsLeft == 0 { forget(slot, in: &nodes) }
+                if now >= nodes[slot]?.expiresAt ?? .max { forget(slot, in: &nodes) }
             }
             return !due.isEmpty
         }

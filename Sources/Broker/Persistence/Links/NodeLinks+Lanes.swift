@@ -29,10 +29,11 @@ final class LinkLane: MeshLaneOwner {
         }
     }
 
-    func down(_ peer: MeshPeer) {
-        if lane == .state { links()?.stateDown(peer) } else { links()?.messagesDown(peer) }
-    }
+    func down(_ peer: MeshPeer) { down(peer, loss: .silent, unacknowledged: []) }
 
+    func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer]) {
+        if lane == .state { links()?.stateDown(peer, loss) } else { links()?.messagesDown(peer, unacknowledged) }
+    }
 }
 
 /// What the mesh says, on its thread.
@@ -45,15 +46,22 @@ extension NodeLinks {
         guard Self.isSlot(peer.slot), isStarted else { return }
         let name = peer.name.text
         let slot = peer.slot
-        lostNodes.forget(slot)
+        // An outage lasts until the node has sent all its routes again. Its old ones stay meanwhile.
+        let isReturning = outages[slot] == peer.incarnation
+        if !isReturning {
+            outages[slot] = nil
+            lostNodes.forget(slot)
+        }
+        if arrivals[slot].incarnation != peer.incarnation { arrivals[slot] = (peer.incarnation, [:]) }
         names.withLock { $0[slot] = name }
-        for shard in shards { shard.execute { $0.associate(slot, peer.association) } }
-
+        router.setReach(isReturning ? .awaited : .linked, of: slot)
+        for shard in shards { shard.execute { $0.nodeUp(peer, isReturning: isReturning) } }
         peers[slot] = Peer(
-            peer: peer, node: RemoteNode(slot: slot, name: name, isBeforeThis: name < services.name))
+            peer: peer, node: RemoteNode(slot: slot, name: name, isBeforeThis: name < services.name),
+            routes: lostNodes.takeRoutes(of: slot) ?? PeerRoutes())
         up.bitwiseOr(1 << UInt64(peer.slot), ordering: .acquiringAndReleasing)
         hasMetOthers.store(true, ordering: .relaxed)
-        router.setReachable(peer.slot, true)
+        witness.nodeUp(peer)
         retainedSync.linkUp(peer)
         _ = mesh.post(StateBatch.retainedHello.signal, to: slot, lane: .state)
         tellState(to: slot)
@@ -70,18 +78,23 @@ extension NodeLinks {
         if let digest = services.retained.digest(wall: wall) { _ = mesh.post(digest, to: slot, lane: .state) }
     }
 
-    func stateDown(_ peer: MeshPeer) {
+    func stateDown(_ peer: MeshPeer, _ loss: MeshLoss) {
         guard Self.isSlot(peer.slot), isStarted else { return }
         up.bitwiseAnd(~(1 << UInt64(peer.slot)), ordering: .acquiringAndReleasing)
+        let isOutage = (loss == .silent || loss == .gone) && peer.featureLevel >= ClusterFeatures.outages
+        let isAwaited = isOutage && loss == .silent
+        outages[peer.slot] = isOutage ? peer.incarnation : nil
         // At once for all routes; the entries are taken out afterwards.
-        router.setReachable(peer.slot, false)
+        router.setReach(isAwaited ? .awaited : isOutage ? .missing : .down, of: peer.slot)
+        witness.nodeDown(peer, loss: loss)
         routes.linkDown(peer.slot)
         retainedSync.linkDown(peer)
         compareRetained(afterLossOf: peer.slot)
         guard let gone = peers[peer.slot] else { return }
         peers[peer.slot] = nil
         current.withLock { _ = $0.remove(gone.node.name) }
-        lostNodes.add(gone.node, routes: gone.routes, now: services.runtime.now)
+        let duration = isAwaited ? services.timeouts.outage : LostNodes.standardDuration
+        lostNodes.add(gone.node, routes: gone.routes, now: services.runtime.now, duration: duration)
     }
 
     func receivedState(_ bytes: Bytes, _ peer: MeshPeer) {
@@ -102,6 +115,7 @@ extension NodeLinks {
         case .retainedStored: retainedSync.received(.retainedStored, from: peer)
         // By way of the shard that stores the entries before it.
         case .retainedEnd: shards[peer.slot % shards.count].execute { $0.hub.confirmRetained(of: peer, on: $0.shard) }
+        case .laggingNodes, .laggedNodeDown: if !witness.receive(bytes, from: peer.slot) { reject(peer) }
         case nil: break
         }
     }
@@ -124,6 +138,10 @@ extension NodeLinks {
         if let routes = peers[slot]?.routes, routes.isCurrent, peers[slot]?.isBack == false {
             peers[slot]?.isBack = true
             current.withLock { _ = $0.insert(node.name) }
+            guard outages.removeValue(forKey: slot) != nil else { return }
+            // In this order, so that a shard holds nothing more once it has resumed.
+            router.setReach(.linked, of: slot)
+            for shard in shards { shard.execute { $0.resume(slot) } }
         }
     }
 
@@ -205,33 +223,41 @@ extension NodeLinks {
         setAcknowledged(0, by: peer.slot)
     }
 
-    func messagesDown(_ peer: MeshPeer) {
+    /// Follows ``stateDown(_:_:)``.
+    func messagesDown(_ peer: MeshPeer, _ unacknowledged: [OutputBuffer]) {
         guard Self.isSlot(peer.slot), isStarted else { return }
         let bit: UInt64 = 1 << UInt64(peer.slot)
-        router.setReachable(peer.slot, false)
         pressedBy.bitwiseAnd(~bit, ordering: .relaxed)
         pressing.bitwiseAnd(~bit, ordering: .relaxed)
-        let acknowledged = acknowledged(by: peer.slot)
-        for shard in shards { shard.execute { $0.nodeLost(peer, acknowledged: acknowledged) } }
+        let isOutage = outages[peer.slot] != nil
+        let batches = unacknowledged.filter { $0.count >= MessageBatch.headerBytes }
+        for (index, shard) in shards.enumerated() {
+            nonisolated(unsafe) let own = batches.filter { MessageBatch.shard(of: $0.bytes) == index }  // handed over
+            shard.execute { $0.nodeDown(peer.slot, unacknowledged: own, isOutage: isOutage) }
+        }
     }
 
     func receivedMessages(_ bytes: Bytes, _ peer: MeshPeer) {
-        guard Self.isSlot(peer.slot), isStarted, let first = bytes.first else { return }
+        guard Self.isSlot(peer.slot), peers[peer.slot] != nil, let kind = MessageBatch(of: bytes) else { return }
         let bit: UInt64 = 1 << UInt64(peer.slot)
-        switch MessageBatch(rawValue: first) {
-        case .messages:
-            // Looked at where it is delivered: this thread serves all links.
-            guard bytes.count >= MessageBatch.headerBytes else { return reject(peer) }
-            let shard = MessageBatch.shard(of: bytes) % shards.count
-            deliver(bytes, lane: .messages, from: peer.slot, to: shard)
-        case .pressure:
+        guard kind != .pressure else {
             if bytes.count > 1, bytes[1] != 0 {
                 pressedBy.bitwiseOr(bit, ordering: .relaxed)
             } else {
                 pressedBy.bitwiseAnd(~bit, ordering: .relaxed)
             }
-        case nil: break
+            return
         }
+        // The rest is checked where it is delivered: this thread serves all links.
+        guard kind.isComplete(bytes) else { return reject(peer) }
+        let sender = MessageBatch.shard(of: bytes)
+        if let stamp = kind.stamp(of: bytes) {
+            // Only its acknowledgement was lost.
+            if kind == .resent, stamp.number <= arrivals[peer.slot].lastNumbers[sender] ?? 0 { return }
+            arrivals[peer.slot].lastNumbers[sender] = stamp.number
+            if kind == .numbered { mesh.acknowledgeNow(peer.slot) }
+        }
+        deliver(bytes, lane: .messages, from: peer.slot, to: sender % shards.count)
     }
 
     private func deliver(_ bytes: Bytes, lane: MeshLane, from slot: Int, to shard: Int) {

@@ -5,7 +5,7 @@ import Synchronization
 
 /// What this node tells the others and is told by them: routes, messages, retained topics.
 ///
-/// `@unchecked Sendable`: `peers` and `inboxes` belong to the mesh's thread, the rest is
+/// `@unchecked Sendable`: `peers`, `outages`, `arrivals` and `inboxes` belong to the mesh's thread, the rest is
 /// thread-safe or does not change. Outlives no shard: the mesh ends before the node goes.
 final class NodeLinks: @unchecked Sendable {
     /// A node that can be reached.
@@ -30,6 +30,12 @@ final class NodeLinks: @unchecked Sendable {
     let highWaterMark: Int
     let routes: RouteAnnouncer
     let lostNodes: LostNodes
+    let witness: OutageWitness
+    /// By slot, the incarnations that get their messages if they return.
+    var outages: [Int: UInt64] = [:]
+    /// By slot, the last numbered batch that has arrived from each of the node's shards.
+    var arrivals: [(incarnation: UInt64, lastNumbers: [Int: UInt64])] = Array(repeating: (0, [:]), count: 64)
+    private let heldBytes = Guarded([Int](repeating: 0, count: 64))
     /// By slot.
     var peers: [Peer?] = Array(repeating: nil, count: 64)
     /// Names of the nodes whose routes are all known here.
@@ -75,6 +81,7 @@ final class NodeLinks: @unchecked Sendable {
         router = node.router
         routes = RouteAnnouncer(mesh: mesh, time: services.runtime, timeouts: services.timeouts)
         lostNodes = LostNodes(router: node.router)
+        witness = OutageWitness(mesh: mesh, time: services.runtime, timeouts: services.timeouts)
         logger = services.logger
         self.highWaterMark = highWaterMark
         self.comparisonInterval = comparisonInterval
@@ -122,6 +129,16 @@ final class NodeLinks: @unchecked Sendable {
 
     func setAcknowledged(_ number: UInt64, by slot: Int) {
         acknowledgements[slot].store(number, ordering: .releasing)
+        if isStarted { for shard in shards { shard.acknowledged() } }
+    }
+
+    /// - Returns: the bytes that all shards hold for that node.
+    @discardableResult
+    func addHeldBytes(_ bytes: Int, for slot: Int) -> Int {
+        heldBytes.withLock { held in
+            held[slot] += bytes
+            return held[slot]
+        }
     }
 
     /// Nodes that were asked to wait may go on once all mailboxes are half empty. Any shard's thread.
@@ -174,6 +191,11 @@ final class NodeLinks: @unchecked Sendable {
             logger.warning(
                 "A node does not confirm new routes; SUBACKs do not wait for it until it catches up.",
                 metadata: ["peer.name": "\(name(of: slot))"])
+        }
+        if let wall = witness.timerTick(now: now) {
+            for shard in shards {
+                shard.execute { OutageReceiver(shard: $0.shard, hub: $0.hub).disconnectAll(createdBy: wall) }
+            }
         }
         let isComparisonDue = lostNodes.timerTick(now: now)
         if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) || isComparisonDue { compareRetained() }

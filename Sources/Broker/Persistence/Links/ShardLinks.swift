@@ -1,18 +1,11 @@
 import Buffers
-import DequeModule
 import Mesh
+import Synchronization
 
 /// A shard's side of the links to other nodes: one outbox for each, posted at the end of the tick.
 ///
-/// `@unchecked Sendable`: confined to its shard. Other threads use only ``execute(_:)`` and the shard's mailbox.
+/// `@unchecked Sendable`: confined to its shard. Other threads use only ``execute(_:)``, ``acknowledged()`` and the shard's mailbox.
 final class ShardLinks: NodeForwarding, @unchecked Sendable {
-    /// A message for a shared group that has been left to another node and is not known to have reached it.
-    private struct Unconfirmed {
-        var number: UInt64
-        var message: Message
-        var group: UInt32
-    }
-
     /// What a node that has come up is still to be sent.
     struct Replay {
         var slot: Int
@@ -22,7 +15,9 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     let hub: NodeLinks
     /// The owner. Set before the first tick.
-    unowned(unsafe) var shard: Shard!
+    unowned(unsafe) var shard: Shard! {
+        didSet { outages.shard = shard }
+    }
     private let context: ShardContext
     /// The batches that are being written, by slot. Owned here, by hand: to count references for each message costs as much as to
     /// write its header.
@@ -38,12 +33,22 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         get { context.congestion.nodes }
         set { context.congestion.nodes = newValue }
     }
-    /// Messages of this tick for groups, whose batch has no number yet.
-    private var unnumbered: [(slot: Int, message: Message, group: UInt32)] = []
-    private var unconfirmed: [Deque<Unconfirmed>] = Array(repeating: [], count: 64)
-    private var unconfirmedSlots: UInt64 = 0
-    /// By slot, the QoS 1 and 2 messages that no other subscriber gets if the node is lost.
-    private var inTransit = [MessagesInTransit](repeating: MessagesInTransit(), count: 64)
+    /// The nodes whose outbox has a message of QoS 1 or 2.
+    private var important: UInt64 = 0
+    /// Of the last numbered batch.
+    private var lastNumber: UInt64 = 0
+    private var confirmations = BatchConfirmations()
+    private let outages: NodeOutages
+    /// The nodes that get numbered batches, and the messages of an outage.
+    private var resumable: UInt64 = 0
+    /// The nodes whose batches are held, even if their links are up again.
+    private var suspended: UInt64 = 0
+    /// By slot, of the node that was up last.
+    private var incarnations = [UInt64](repeating: 0, count: 64)
+    /// The nodes that lack acknowledged messages, as the other nodes have been told.
+    private var lagging: UInt64 = 0
+    /// The next acknowledgement of any node wakes the shard.
+    private let awaitsAcknowledgement = Atomic<Bool>(false)
     private var replays: [Replay] = []
     /// By slot: the ``MeshPeer/association`` that messages are written for; 0 while the node is down. The mesh's thread may be further.
     private var associations = [UInt64](repeating: 0, count: 64)
@@ -54,6 +59,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     init(hub: NodeLinks, context: ShardContext) {
         (self.hub, self.context) = (hub, context)
+        outages = NodeOutages(hub: hub, context: context)
         outboxes = .allocate(capacity: 64)
         outboxes.initialize(repeating: nil, count: 64)
         writers = .allocate(capacity: 64)
@@ -75,23 +81,33 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     func receiveBatch(_ bytes: Bytes, lane: MeshLane, from slot: Int) {
         let receiver = LinkReceiver(shard: shard, hub: hub)
-        if lane == .state { receiver.receiveRetained(bytes) } else { receiver.receiveMessages(bytes, from: slot) }
+        guard lane != .state else { return receiver.receiveRetained(bytes) }
+        switch MessageBatch(of: bytes) {
+        case let kind? where kind == .resent || kind == .missed:
+            OutageReceiver(shard: shard, hub: hub).receive(bytes, kind: kind, from: slot)
+        case let kind?: receiver.receiveMessages(bytes, kind: kind, from: slot)
+        case nil: break
+        }
     }
 
     func mailboxDrained() { if hub.isPressing { hub.relieve() } }
 
     func confirmedAddition() -> UInt64 { hub.routes.confirmedAddition(waking: shard.mailbox) }
 
+    func confirmedRound() -> UInt64 { confirmations.confirmedRound }
+
+    /// A node has acknowledged a batch of messages. From any thread.
+    func acknowledged() {
+        if awaitsAcknowledgement.exchange(false, ordering: .acquiringAndReleasing) { shard.mailbox.wake() }
+    }
+
     // MARK: Messages
 
     func forward(_ message: MessageView, to nodes: UInt64) {
         // Only rules ask who published a delivered message, and all nodes have the same rules.
         let withPublisher = shard.rules.events.needsPublisher
-        var left = nodes
-        while left != 0 {
-            let slot = left.trailingZeroBitCount
-            left &= left &- 1
-            if message.traits.qos > 0 { inTransit[slot].add() }
+        if message.traits.qos > 0 { awaitConfirmation(by: nodes) }
+        for slot in Slots(nodes) {
             let isFull = write(to: slot) { outbox in
                 if withPublisher {
                     LinkMessage.append(message, group: Bytes(start: nil, count: 0), passes: 0, to: outbox)
@@ -106,13 +122,48 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     func forward(
         _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, hop: GroupHop
     ) {
-        // It is remembered until the node has had it.
-        if message.traits.qos == 1 { unnumbered.append((slot, publication.copy(of: message), group.number)) }
-        if message.traits.qos == 2 { inTransit[slot].add() }
+        if message.traits.qos > 0 { awaitConfirmation(by: 1 << UInt64(slot)) }
         let isFull = write(to: slot) { outbox in
             group.name.withUnsafeBytes { LinkMessage.append(message, group: $0, passes: hop.encoded, to: outbox) }
         }
         if isFull { post(slot) }
+    }
+
+    @inline(never)
+    func hold(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool {
+        let unreachable = route.unreachable
+        let awaited = unreachable.awaited & ~outages.overflowed
+        let isTaken = route.hasSubscribers || context.congestion.hasUnknownSubscribers
+        var isHeld = false
+        var missesGroup = route.groups.isEmpty && unreachable.groups.isEmpty
+        for (group, nodes) in unreachable.groups {
+            guard let slot = Slots(nodes & awaited).min() else {
+                missesGroup = true
+                continue
+            }
+            let copy = publication.copy(of: message)
+            outages.add(.init(message: copy, group: group.key, isReported: !isTaken && !isHeld), for: slot)
+            forward(message, &publication, group: group, to: slot, hop: GroupHop(passes: 0, isForStored: false))
+            isHeld = true
+        }
+        let subscribed = unreachable.subscribed & awaited & ~outages.overflowed
+        if let slot = Slots(subscribed).min() {
+            if !isTaken, !isHeld {
+                outages.add(.init(message: publication.copy(of: message), group: nil, isReported: true), for: slot)
+            }
+            forward(message, to: subscribed)
+            isHeld = true
+        }
+        // The nodes may have subscribers that this one does not know yet.
+        outages.miss(message.topic, for: .subscribers, on: unreachable.outages & ~subscribed, at: context.wall)
+        if missesGroup { outages.miss(message.topic, for: .groups, on: unreachable.outages, at: context.wall) }
+        return isHeld
+    }
+
+    @inline(__always)
+    private func awaitConfirmation(by nodes: UInt64) {
+        important |= nodes
+        context.forwardedRound = confirmations.round
     }
 
     /// - Returns: whether the batch should leave.
@@ -133,7 +184,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     @inline(never)
     private func beginBatch(_ slot: Int) {
         let outbox = hub.mesh.takeBuffer()
-        MessageBatch.begin(outbox, shard: context.index, wall: context.wall)
+        MessageBatch.messages.begin(outbox, shard: context.index, wall: context.wall)
         outboxes[slot] = Unmanaged.passRetained(outbox)
         writers[slot] = ShortMessage.Writer()
         used |= 1 << UInt64(slot)
@@ -162,12 +213,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     private func postRetained() {
         guard let batch = retained else { return }
         retained = nil
-        let nodes = hub.postToAll(batch)
-        var left = nodes
-        while left != 0 {
-            noteCongestion(left.trailingZeroBitCount)
-            left &= left &- 1
-        }
+        for slot in Slots(hub.postToAll(batch)) { noteCongestion(slot) }
     }
 
     // MARK: The end of a tick
@@ -178,9 +224,27 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
         postRetained()
         while used != 0 { post(used.trailingZeroBitCount) }
-        if unconfirmedSlots != 0 { confirm() }
+        confirmations.endRound()
+        if confirmations.isPending { confirm() }
+        if confirmations.lagging | outages.nodes != lagging { announceLagging() }
         if !replays.isEmpty { replay() }
+    }
 
+    private func confirm() {
+        // An exchange, so that either the acknowledgement is seen here, or the mesh's thread sees the flag.
+        _ = awaitsAcknowledgement.exchange(true, ordering: .acquiringAndReleasing)
+        confirmations.update(now: context.now) { [hub] in hub.acknowledged(by: $0) }
+        if !confirmations.isPending { awaitsAcknowledgement.store(false, ordering: .relaxed) }
+    }
+
+    private func announceLagging() {
+        lagging = confirmations.lagging | outages.nodes
+        hub.witness.announce(lagging: Slots(lagging).map { incarnations[$0] }, behind: context.index)
+    }
+
+    func timerTick() {
+        confirmations.timerTick { [hub] in hub.acknowledged(by: $0) }
+        outages.expire()
     }
 
     /// What is for that node leaves now.
@@ -190,14 +254,24 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         outboxes[slot] = nil
         context.counters.forwardedOut.add(written)
         written = 0
-        let number = hub.mesh.post(batch, to: slot, lane: .messages, association: associations[slot])
-        if number == 0 {
-            context.counters.countMessagesDropped(.nodeDown, inTransit[slot].dropUnposted())
-        } else {
-            inTransit[slot].post(as: number, acknowledged: hub.acknowledged(by: slot))
+        let bit: UInt64 = 1 << UInt64(slot)
+        let isNumbered = important & resumable & bit != 0
+        important &= ~bit
+        if isNumbered {
+            lastNumber += 1
+            MessageBatch.numbered.seal(batch, with: .init(number: lastNumber, sentAt: context.wall))
         }
-        if !unnumbered.isEmpty { numberUnconfirmed(slot, number) }
+        if let number = send(batch, to: slot), isNumbered { confirmations.add(number, to: slot, now: context.now) }
         noteCongestion(slot)
+    }
+
+    /// - Returns: the batch's number on its lane; nil if it is held instead.
+    private func send(_ batch: OutputBuffer, to slot: Int) -> UInt64? {
+        let isSuspended = suspended & 1 << UInt64(slot) != 0
+        let number = isSuspended ? 0 : hub.mesh.post(batch, to: slot, lane: .messages, association: associations[slot])
+        guard number == 0 else { return number }
+        withExtendedLifetime(batch) { outages.hold(batch.bytes, for: slot) }
+        return nil
     }
 
     private func noteCongestion(_ slot: Int) {
@@ -224,59 +298,44 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     }
 
-    /// What is being written for the node was for the time before this one: it is dropped. Shared groups get it another way.
-    func associate(_ slot: Int, _ association: UInt64) {
-        associations[slot] = 0
+    // MARK: Links
+
+    /// - Parameter isReturning: the link ends an outage, and ``resume(_:)`` follows.
+    func nodeUp(_ peer: MeshPeer, isReturning: Bool) {
+        let (slot, bit) = (peer.slot, UInt64(1) << UInt64(peer.slot))
         post(slot)
-        associations[slot] = association
+        associations[slot] = peer.association
+        incarnations[slot] = peer.incarnation
+        resumable = peer.featureLevel >= ClusterFeatures.outages ? resumable | bit : resumable & ~bit
+        if !isReturning {
+            outages.giveUp(slot)
+            suspended &= ~bit
+        }
+        if lagging != 0 { announceLagging() }
     }
 
-    // MARK: Shared groups
-
-    private func numberUnconfirmed(_ slot: Int, _ number: UInt64) {
-        let mine = unnumbered.filter { $0.slot == slot }
-        unnumbered.removeAll { $0.slot == slot }
-        guard number != 0 else {
-            // The node is not there: somebody else gets them, behind what is being done now.
-            for entry in mine { redispatch(entry.message, entry.group) }
-            return
-        }
-        for entry in mine {
-            unconfirmed[slot].append(Unconfirmed(number: number, message: entry.message, group: entry.group))
-        }
-        if !mine.isEmpty { unconfirmedSlots |= 1 << UInt64(slot) }
-    }
-
-    private func confirm() {
-        var slots = unconfirmedSlots
-        while slots != 0 {
-            let slot = slots.trailingZeroBitCount
-            slots &= slots &- 1
-            let acknowledged = hub.acknowledged(by: slot)
-            while let first = unconfirmed[slot].first, first.number <= acknowledged { unconfirmed[slot].removeFirst() }
-            if unconfirmed[slot].isEmpty { unconfirmedSlots &= ~(1 << UInt64(slot)) }
-        }
-    }
-
-    /// The node is gone: what may not have reached it goes to another member. It may get there twice, as QoS 1 does.
-    /// - Parameter acknowledged: the last batch that it has had.
-    func nodeLost(_ peer: MeshPeer, acknowledged: UInt64) {
-        let slot = peer.slot
-        associate(slot, 0)
+    /// - Parameters:
+    ///   - unacknowledged: this shard's batches, oldest first.
+    ///   - isOutage: whether the node gets their messages if it returns.
+    func nodeDown(_ slot: Int, unacknowledged: [OutputBuffer], isOutage: Bool) {
+        associations[slot] = 0
+        suspended |= 1 << UInt64(slot)
+        post(slot)
         endCongestion(slot)
         replays.removeAll { $0.slot == slot }
-        context.counters.countMessagesDropped(.nodeDown, inTransit[slot].dropBatches(after: acknowledged))
-        let lost = unconfirmed[slot]
-        unconfirmed[slot] = []
-        unconfirmedSlots &= ~(1 << UInt64(slot))
-        for entry in lost where entry.number > acknowledged {
-            shard.groups.redispatch(entry.message, group: entry.group)
-        }
+        confirmations.remove(slot)
+        for batch in unacknowledged { withExtendedLifetime(batch) { outages.hold(batch.bytes, for: slot) } }
+        if !isOutage { outages.giveUp(slot) }
     }
 
-    private func redispatch(_ message: Message, _ group: UInt32) {
-        nonisolated(unsafe) let message = message  // immutable
-        shard.execute { $0.groups.redispatch(message, group: group) }
+    /// Sends a node what it has missed. The router has its routes again.
+    func resume(_ slot: Int) {
+        post(slot)
+        suspended &= ~(1 << UInt64(slot))
+        for batch in outages.resume(slot) {
+            if let number = send(batch, to: slot) { confirmations.skip(number, to: slot) }
+        }
+        noteCongestion(slot)
     }
 
     // MARK: Replays

@@ -154,7 +154,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             takeResponse(header, payload)
             return nil
         case .goodbye:
-            if let peer, !isEnding { core.takeDown(peer, "the node was stopped", isOrderly: true) }
+            if let peer, !isEnding { core.takeDown(peer, "the node was stopped", loss: .orderly) }
             return "the node was stopped"
         // A later version's: it says by its feature level when it depends on the answer.
         case nil: return nil

@@ -68,10 +68,10 @@ final class PeerOutbox: @unchecked Sendable {
         }
     }
 
+    /// Refuses further batches. Those that were posted can still be drained.
     func close() {
         lock.withLock { _ in
             isUp = false
-            for lane in 0..<Self.laneCount { pending[lane].removeAll() }
             bytes.store(0, ordering: .relaxed)
             replicationBytes.store(0, ordering: .relaxed)
         }

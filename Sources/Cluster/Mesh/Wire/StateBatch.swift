@@ -17,6 +17,10 @@ package enum StateBatch: UInt8, Sendable {
     case retainedEnd = 11
     /// Answers ``retainedEnd``: the entries before it are stored.
     case retainedStored = 12
+    /// The nodes that lack messages which one of the sender's shards has acknowledged.
+    case laggingNodes = 13
+    /// A node that the receiver was lagging behind has gone down.
+    case laggedNodeDown = 14
 
     /// A batch that has nothing but its kind.
     package var signal: OutputBuffer {
