@@ -40,6 +40,7 @@ final class FlowControl {
         let sink = packet.qos == .atMostOnce ? nil : admission.overfullSink(of: demand.rules)
         demand.rules = nil
         demand.shards = 0
+        demand.isLarge = packet.payload.count >= LargeMessageWindow.minPayload
         demand.nodes &= congestion.overfullNodes
         guard let obstacle = sink ?? admission.obstacle(to: demand) else { return true }
         pause(connection, for: .noRoom, until: obstacle)
@@ -59,7 +60,8 @@ final class FlowControl {
         switch obstacle {
         case .rules, .sink: pause(connection, for: .fullSink, until: obstacle)
         case .broadcasts: pause(connection, for: .broadcast, until: obstacle)
-        case .unwritableStorage, .log, .link, .shard: pause(connection, for: .congestion, until: obstacle)
+        case .unwritableStorage, .log, .largeMessages, .link, .shard:
+            pause(connection, for: .congestion, until: obstacle)
         }
     }
 

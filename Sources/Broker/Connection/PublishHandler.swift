@@ -418,6 +418,7 @@ final class PublishHandler {
     private func awaitStorage(
         _ packet: PublishView, _ publication: Publication, _ session: Session, _ connection: Connection
     ) -> Bool {
+        if packet.payload.count >= LargeMessageWindow.minPayload { congestion.largeMessages.add(packet.payload.count) }
         if inboundFlows?.finishPublish(packet, publication.storage, of: session, writer: connection.writer) ?? true {
             return true
         }

@@ -24,7 +24,8 @@ final class Congestion {
     var hasOverfullSink = false { didSet { update() } }
     /// The WAL or the session log lags, so publishers of persisted messages wait.
     var isLogBehind = false { didSet { update() } }
-    /// One of them refused writes at the end of the last tick.
+    var largeMessages = LargeMessageWindow() { didSet { update() } }
+    /// One of the two logs refused writes at the end of the last tick.
     var isStorageRefusing = false
     /// The storage refuses writes, an action takes no rows, or a stateful rule takes no inputs.
     var mayRefuseMessages = false
@@ -46,7 +47,10 @@ final class Congestion {
     private(set) var holdsMessages = false
 
     @inline(__always)
-    private func update() { holdsMessages = overfullNodes != 0 || hasOverfullSink || isLogBehind || isBroadcastBehind }
+    private func update() {
+        holdsMessages =
+            overfullNodes != 0 || hasOverfullSink || isLogBehind || isBroadcastBehind || largeMessages.isFull
+    }
 
     /// For how many sessions a message is queued by those filters.
     func broadcastSessions(on topic: Bytes) -> Int {

@@ -18,6 +18,8 @@ final class PublishAdmission {
         var nodes: UInt64 = 0
         /// It may be written to the WAL or the session log.
         var isStored = false
+        /// See ``LargeMessageWindow``.
+        var isLarge = false
         /// Its producer cannot be told of a refusal, so it waits until the storage accepts writes.
         var needsWritableStorage = false
         var isBroadcast = false
@@ -31,6 +33,7 @@ final class PublishAdmission {
         case sink(SinkHandle)
         case unwritableStorage
         case log
+        case largeMessages
         case link(slot: Int)
         case shard(Int)
         /// The session log is busy with earlier broadcasts. Producers take turns.
@@ -42,6 +45,7 @@ final class PublishAdmission {
             case (.sink(let a), .sink(let b)): a === b
             case (.link(let a), .link(let b)), (.shard(let a), .shard(let b)): a == b
             case (.unwritableStorage, .unwritableStorage), (.log, .log), (.broadcasts, .broadcasts): true
+            case (.largeMessages, .largeMessages): true
             default: false
             }
         }
@@ -118,6 +122,7 @@ final class PublishAdmission {
         if demand.needsWritableStorage, persists(.unwritableStorage) { return .unwritableStorage }
         if demand.needsWritableStorage, let sink = demand.rules?.refusingSink { return .sink(sink) }
         if demand.isStored, congestion.isLogBehind { return .log }
+        if demand.isStored, demand.isLarge, congestion.largeMessages.isFull { return .largeMessages }
         if case let nodes = demand.nodes & congestion.nodes, nodes != 0 {
             return .link(slot: nodes.trailingZeroBitCount)
         }
@@ -145,6 +150,7 @@ final class PublishAdmission {
         case .sink(let sink): sink.isCongested || sink.refusesRows
         case .unwritableStorage: storage?.isWritable == false
         case .log: congestion.isLogBehind
+        case .largeMessages: congestion.largeMessages.isFull
         case .link(let slot): congestion.nodes & 1 << UInt64(slot) != 0
         case .shard(let shard): congestion.shards & 1 << UInt64(shard) != 0
         case .broadcasts: congestion.isBroadcastBehind
@@ -297,7 +303,9 @@ final class PublishAdmission {
         // This tick has committed and flushed already, so what they have published needs another.
         if hasResumed { scheduler.wake() }
         // The session log's confirmation wakes the shard. Nothing does at the end of the other obstacles.
-        if waiting.contains(where: { $0.obstacle != .broadcasts }) { scheduler.wakeSoon() }
+        if waiting.contains(where: { $0.obstacle != .broadcasts && $0.obstacle != .largeMessages }) {
+            scheduler.wakeSoon()
+        }
     }
 
     /// Clears the congestion of the shards and links that have caught up.

@@ -10,6 +10,7 @@ import MQTTCodec
 ///     subscribe ID FILTER [QOS] | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
 ///     publish ID TOPIC PAYLOAD S      with a message expiry interval
 ///     post ID TOPIC PAYLOAD QOS       publishes without waiting; `acknowledged` lists the accepted payloads
+///     post-large ID TOPIC BYTES       the same at QoS 1, with a payload of that size
 ///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
 ///     send ID TOPIC PAYLOAD | resend ID TOPIC PAYLOAD
 ///                                     at QoS 2, with one packet identifier, and without waiting; PUBCOMP becomes `answer`
@@ -51,6 +52,9 @@ final class ClientSteps {
             try client(words[0]).publish(words[2], to: words[1], isRetained: false, expiry: expiry)
             error = try client(words[0]).refusal
         case ("post", 4): try client(words[0]).beginPublishing(words[2], to: words[1], qos: qos(words[3]))
+        case ("post-large", 3):
+            let payload = try String(repeating: "x", count: world.number(words[2]))
+            try client(words[0]).beginPublishing(payload, to: words[1], qos: .atLeastOnce)
         case ("send", 3), ("resend", 3):
             try client(words[0]).beginFlow(words[2], to: words[1], isDuplicate: verb == "resend")
         case ("announce", 3):

@@ -23,6 +23,7 @@ import Mesh
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
 ///     cut-from a b                    drops only those from a to b
 ///     reset a b                       resets the connections between two nodes
+///     bandwidth 2500                  bytes per millisecond, for each direction of a connection between nodes
 ///     latency 200                     delays all packets by that much more
 ///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
 ///     disk a stalled|full|unreadable|ok
@@ -83,6 +84,7 @@ struct MachineSteps {
             try world.network.cut(from: world.node(labelled: words[0]).host, to: world.node(labelled: words[1]).host)
         case ("reset", 2):
             try world.network.reset(world.node(labelled: words[0]).host, world.node(labelled: words[1]).host)
+        case ("bandwidth", 1): try world.network.bytesPerMillisecond = world.number(words[0])
         case ("latency", 1): try world.network.extraDelay = world.number(words[0])
         case ("port", 2) where ["closed", "open"].contains(words[1]):
             let host = try world.node(labelled: words[0]).host

@@ -39,6 +39,9 @@ final class StorageGate: StorageStatus {
             logs.local?.store.log.isBehind == true || state.contains(.unverified) || logs.shard.rules.sets.delaysRows
             || state.delaysWrites
             || canRouteUnrouted && logs.node.unrouted?.isUnreadable.load(ordering: .relaxed) == false
+        congestion.largeMessages.update(
+            lastBatch: logs.writer.lastBatch, confirmedBatch: logs.holds.confirmedBatch,
+            isActive: state.contains(.hasPeers) && !state.refusesWrites, now: logs.context.now)
         congestion.isBroadcastBehind = logs.writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isBroadcastQueueLong = logs.writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = logs.local?.refuses == true || state.refusesWrites

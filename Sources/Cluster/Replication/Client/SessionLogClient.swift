@@ -18,6 +18,8 @@ package final class SessionLogClient: @unchecked Sendable {
     /// a lease that other nodes rely on, so no setting changes it.
     package static let leaderTimeout: Int64 = 1500
     private static let highWaterMark = 16 << 20
+    /// Bytes on the link to the leader at which batches wait here. Reports that renew leases queue behind them.
+    private static let maxLinkBacklog = 2 << 20
 
     private struct Leader {
         let endpoint: Endpoint
@@ -169,7 +171,9 @@ package final class SessionLogClient: @unchecked Sendable {
 
     private func sendBatches() {
         guard let leader, leader.isServing else { return }
-        while stream.sentBytes < Self.highWaterMark, let batch = stream.nextUnsent, isWritten(batch.walSequence) {
+        while stream.sentBytes < Self.highWaterMark, let batch = stream.nextUnsent, isWritten(batch.walSequence),
+            leader.endpoint == .local || postbox.backlog(of: leader.endpoint) < Self.maxLinkBacklog
+        {
             let message = OutputBuffer(capacity: batch.commands.count + 32)
             if let urgency = batch.urgency, urgency != .immediate {
                 message.append(MessageKind.delayableBatch.rawValue)

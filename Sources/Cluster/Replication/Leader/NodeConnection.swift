@@ -48,8 +48,8 @@ final class NodeConnection {
         report.filterVersion = 0
     }
 
-    /// Messages and grants wait until the node has caught up.
-    var isCongested: Bool { backlog + bytes > 4 << 20 }
+    /// Messages and grants wait until the node has caught up. On a link, the leader's announcements queue behind them.
+    var isCongested: Bool { backlog + bytes > (endpoint == .local ? 4 << 20 : 2 << 20) }
 
     /// A session's window ends with the message that reaches this size.
     var maxWindowBytes: Int { report.isMemoryFull ? 16 << 10 : 8 << 20 }
