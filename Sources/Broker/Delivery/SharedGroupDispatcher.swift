@@ -52,8 +52,7 @@ final class SharedGroupDispatcher {
         case .member(let member): deliver(message, &publication, to: member, in: group)
         case .node(let slot, let isStored) where !isStored || message.traits.qos == 0:
             forwarding?.forward(
-                message, &publication, group: group.group, to: slot,
-                hop: GroupHop(passes: passes, isForStored: isStored))
+                message, group: group.group, to: slot, hop: GroupHop(passes: passes, isForStored: isStored))
         case nil where !group.hasStored || message.traits.qos == 0: drops.dropped(message, reason: .noSubscribers)
         case .node, nil: publishStored(message, &publication, in: group)
         }

@@ -23,8 +23,7 @@ protocol NodeForwarding: AnyObject {
     /// Sends one copy to each of the nodes, by slot.
     func forward(_ message: MessageView, to nodes: UInt64)
     /// Lets another node choose a member of a shared group.
-    func forward(
-        _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, hop: GroupHop)
+    func forward(_ message: MessageView, group: SharedGroup, to slot: Int, hop: GroupHop)
     /// Holds a QoS 1 or 2 message for the route's unreachable nodes, or records that they miss it. [ADR-0068]
     /// - Returns: whether a subscriber there may still get it.
     func hold(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool

@@ -4,7 +4,8 @@ import Synchronization
 
 /// A shard's side of the links to other nodes: one outbox for each, posted at the end of the tick.
 ///
-/// `@unchecked Sendable`: confined to its shard. Other threads use only ``execute(_:)``, ``acknowledged()`` and the shard's mailbox.
+/// `@unchecked Sendable`: confined to its shard. Other threads use only ``execute(_:)``, ``acknowledged()`` and
+/// the shard's mailbox.
 final class ShardLinks: NodeForwarding, @unchecked Sendable {
     /// What a node that has come up is still to be sent.
     struct Replay {
@@ -34,7 +35,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         set { context.congestion.nodes = newValue }
     }
     /// The nodes whose outbox has a message of QoS 1 or 2.
-    private var important: UInt64 = 0
+    private var needsNumber: UInt64 = 0
     /// Of the last numbered batch.
     private var lastNumber: UInt64 = 0
     private var confirmations = BatchConfirmations()
@@ -119,9 +120,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         }
     }
 
-    func forward(
-        _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, hop: GroupHop
-    ) {
+    func forward(_ message: MessageView, group: SharedGroup, to slot: Int, hop: GroupHop) {
         if message.traits.qos > 0 { awaitConfirmation(by: 1 << UInt64(slot)) }
         let isFull = write(to: slot) { outbox in
             group.name.withUnsafeBytes { LinkMessage.append(message, group: $0, passes: hop.encoded, to: outbox) }
@@ -143,7 +142,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
             }
             let copy = publication.copy(of: message)
             outages.add(.init(message: copy, group: group.key, isReported: !isTaken && !isHeld), for: slot)
-            forward(message, &publication, group: group, to: slot, hop: GroupHop(passes: 0, isForStored: false))
+            forward(message, group: group, to: slot, hop: GroupHop(passes: 0, isForStored: false))
             isHeld = true
         }
         let subscribed = unreachable.subscribed & awaited & ~outages.overflowed
@@ -162,7 +161,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     @inline(__always)
     private func awaitConfirmation(by nodes: UInt64) {
-        important |= nodes
+        needsNumber |= nodes
         context.forwardedRound = confirmations.round
     }
 
@@ -255,8 +254,8 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         context.counters.forwardedOut.add(written)
         written = 0
         let bit: UInt64 = 1 << UInt64(slot)
-        let isNumbered = important & resumable & bit != 0
-        important &= ~bit
+        let isNumbered = needsNumber & resumable & bit != 0
+        needsNumber &= ~bit
         if isNumbered {
             lastNumber += 1
             MessageBatch.numbered.seal(batch, with: .init(number: lastNumber, sentAt: context.wall))
