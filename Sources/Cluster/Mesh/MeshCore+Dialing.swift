@@ -143,7 +143,8 @@ extension MeshCore {
                 acquaint(hello, address)
                 finish(.success(peers[hello.name]?.peer ?? hello.peer(slot: -1)))
             case .failure(let failure):
-                finish(.failure(failure.refusal.map { .refused($0.explanation) } ?? .notConnected))
+                let unanswered: MeshError = failure.isTimeout ? .timedOut : .notConnected
+                finish(.failure(failure.refusal.map { .refused($0.explanation) } ?? unanswered))
             }
         }
     }
