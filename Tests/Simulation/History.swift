@@ -32,10 +32,15 @@ final class History {
         try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()
         if world.chance(oneIn: 2) { world.rows.isUnavailable = true }
-        try grow()
         if plan.beginsAtOldLevel {
+            try grow()
             try settle()
             try procedures.raiseFeatureLevel(heldBy: world.nodes[0])
+            workload.startWatchers()
+        } else {
+            workload.startWatchers()
+            world.presence.addDevices()
+            try grow()
         }
         for episode in 0..<Self.episodes {
             if episode == plan.pausedEpisode {
@@ -61,7 +66,7 @@ final class History {
     }
 
     private func runEpisode() throws(Violation) {
-        switch world.draw(1...20) {
+        switch world.draw(1...24) {
         case 1, 2:
             try settle()
             return try workload.runSlowEpisode()
@@ -71,12 +76,16 @@ final class History {
         case 4, 5:
             try settle()
             admin.recover()
+        case 6...9:
+            try settle()
+            admin.restartAll()
         default:
             for _ in 0..<world.draw(0...3) {
                 schedule(within: 4000) { [self] in admin.begin(world.pick(Operator.Action.allCases + [.join]) ?? .join)
                 }
             }
         }
+        world.presence.addDevices()
         world.faults.schedule(witnesses: workload.witnesses)
         world.after(world.draw(0...6000), workload.addSubscriber)
         scheduleEdits()

@@ -37,7 +37,7 @@ final class Workload {
             ]
             + [
                 ([world.rows.streams[0], world.rows.qos0.stream], 120), ([world.rows.streams[1]], 160),
-                (world.state.streams, 160),
+                (world.state.streams, 160), (world.outages.streams, 200),
             ]
         publishers = paces.map { Publisher($0.streams, every: $0.interval, in: world) }
         let sessions: [(name: String, filter: String, streams: [Stream], expiry: UInt32)] = [
@@ -87,6 +87,12 @@ final class Workload {
         }
     }
 
+    /// Once the cluster has this version's feature level, which their guarantees need.
+    func startWatchers() {
+        world.presence.start()
+        world.outages.start(stored: [publishers[0].streams[0], publishers[1].streams[0]])
+    }
+
     private func setPublishing(_ isPublishing: Bool) {
         for publisher in publishers { publisher.isPublishing = isPublishing }
         for device in devices { device.isActive = isPublishing }
@@ -134,9 +140,11 @@ final class Workload {
             (publishers + overload.publishers + [storedPublisher]).allSatisfy(\.isIdle) && retained.writer.isIdle
         }
         try finishSubscribers()
+        try world.outages.finish()
         try retained.finish()
         try world.rows.finish()
         try world.state.finish()
+        try world.presence.finish()
     }
 
     private func finishSubscribers() throws(Violation) {

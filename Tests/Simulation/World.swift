@@ -24,6 +24,8 @@ final class World {
     private(set) var drops: DropCounters!
     private(set) var readiness: ReadinessAudit!
     private(set) lazy var voters = VoterAudit(in: self)
+    private(set) lazy var presence = PresenceAudit(in: self)
+    private(set) lazy var outages = OutageAudit(in: self)
     private(set) lazy var faults = FaultInjector(in: self)
     private(set) lazy var console = Console(in: self)
     private(set) lazy var deployer = RuleDeployer(in: self)

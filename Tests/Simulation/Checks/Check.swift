@@ -43,6 +43,20 @@ enum Check: String, CaseIterable {
     case willOverwritesRetained = "will-overwrites-retained"
     case banIgnored = "ban-ignored"
     case banUnexpected = "ban-unexpected"
+    /// `message.dropped` was raised for a message that its only subscriber got.
+    case dropUntrue = "drop-untrue"
+
+    // Presence.
+    /// The last event that a receiver has got about a client is not true.
+    case presenceWrong = "presence-wrong"
+    /// An event of a connection has followed one of a later connection.
+    case presenceOrder = "presence-order"
+    case presenceEndMissing = "presence-end-missing"
+    case presenceEndRepeated = "presence-end-repeated"
+    case takeoverUntrue = "takeover-untrue"
+    /// A node has refused a device's retained `online`, and keeps it connected.
+    case onlineRefused = "online-refused"
+    case onlineNotRetained = "online-not-retained"
 
     // Rows and the rules' state.
     case rowLost = "row-lost"

@@ -36,9 +36,8 @@ final class RetainedAudit {
     }
 
     private func difference(on node: SimulatedNode) throws(Violation) -> String? {
-        let reader = RetainedReader(RetainedWriter.changing, on: node)
-        try world.wait(for: "\(node.name) sends its retained messages") { reader.values != nil }
-        return RetainedWriter.changing.lazy.map { ($0, reader.values?[$0] ?? "") }.first { !writer.allows($1, on: $0) }
+        let values = try RetainedReader.read(RetainedWriter.changing, on: node)
+        return RetainedWriter.changing.lazy.map { ($0, values[$0] ?? "") }.first { !writer.allows($1, on: $0) }
             .map { "'\($1)' on \($0), which is not the acknowledged value" }
     }
 }

@@ -7,4 +7,9 @@ enum Situation: String, CaseIterable {
     /// A queue was divided in a cluster that began at the feature level of 0.3.
     case dividedAfterUpgrade = "divided-after-upgrade"
     case pausedWebhook = "paused-webhook"
+    case restartedCluster = "restarted-cluster"
+    /// The presence webhook got a `node_down`.
+    case connectionEndedWithNode = "connection-ended-with-node"
+    /// A clean subscriber got another node's message seconds after its acknowledgement.
+    case messageOutlastedOutage = "message-outlasted-outage"
 }

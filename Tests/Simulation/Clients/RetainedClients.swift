@@ -65,6 +65,13 @@ final class RetainedReader: SimulatedClient {
         pinnedNode = node
     }
 
+    /// Blocks.
+    static func read(_ filters: [String], on node: SimulatedNode) throws(Violation) -> [String: String] {
+        let reader = RetainedReader(filters, on: node)
+        try node.world.wait(for: "\(node.name) sends its retained messages") { reader.values != nil }
+        return reader.values ?? [:]
+    }
+
     override func connected(isPresent: Bool) {
         found = [:]
         subscribe(to: topics, qos: .atMostOnce)

@@ -60,6 +60,11 @@ class SimulatedClient {
                 broker.tick(shard) { event(delegate) }
             }
         }
+
+        func close() {
+            transport.hasClientClosed = true
+            notify { $0.peerEnded("tcp_closed") }
+        }
     }
 
     /// Milliseconds after which it notices a frozen node, as by its keep alive.
@@ -67,6 +72,8 @@ class SimulatedClient {
     private static let connectTimeout: Int64 = 15_000
     /// Milliseconds after which an idle client checks its connection.
     private static let idleInterval: Int64 = 100
+    /// Milliseconds for which a node may still act on a CONNECT that it has not answered.
+    private static let connectLifetime: Int64 = 30_000
     private static let listener = ListenerOptions(kind: .tcp, name: "simulated", host: "127.0.0.1", port: 0)
 
     let id: String
@@ -94,6 +101,8 @@ class SimulatedClient {
     /// Milliseconds of the wall clock at which it last had a working connection; nil before the first.
     private var onlineAt: Int64?
     private var awaitsConnack = false
+    /// When it last closed a connection whose CONNECT had no answer.
+    private var abandonedAt: Int64?
     /// A CONNECT got no answer after the session's expiry. It may have created an empty session, which the next CONNACK would call present.
     private var needsCleanStart = false
 
@@ -113,9 +122,13 @@ class SimulatedClient {
     var noticesSilence: Bool { true }
     var will: WillMessage? { nil }
     var username: String? { nil }
+    /// Whether another connection with its id may reach a node after its latest one.
+    var mayBeTakenOver: Bool { abandonedAt.map { world.now - $0 < Self.connectLifetime } ?? false }
 
     /// - Parameter isPresent: the broker had the session.
     func connected(isPresent: Bool) {}
+    /// An accepted connection has ended.
+    func disconnected() {}
     func received(_ packet: Packet) {}
     func refused(_ reason: ReasonCode) {}
     /// Its node's process has ended during a connection. Called once the client is offline.
@@ -132,17 +145,18 @@ class SimulatedClient {
     }
 
     /// Closes the connection without DISCONNECT.
-    final func disconnect(for milliseconds: Int64) {
+    /// - Parameter delay: milliseconds for which the node takes the connection for open, as after a change of network.
+    final func disconnect(for milliseconds: Int64, isNoticedAfter delay: Int64 = 0) {
         nextAttempt = world.now + milliseconds
-        isConnected = false
+        if exchange(&isConnected, with: false) { disconnected() }
         unsent.removeAll()
         guard let link = link.take() else { return }
         world.trace(id, "is offline")
         if awaitsConnack, let onlineAt, world.runtime.read().wall - onlineAt >= Int64(expiry) * 1000 {
             needsCleanStart = true
         }
-        link.transport.hasClientClosed = true
-        link.notify { $0.peerEnded("tcp_closed") }
+        if awaitsConnack { abandonedAt = world.now }
+        if delay > 0 { world.after(delay, link.close) } else { link.close() }
     }
 
     private func unblock() {
@@ -222,9 +236,16 @@ class SimulatedClient {
                 let packet = try Packet.decode(header: header, body: body, version: .v5, from: .server)
                 input.consume(size)
                 world.note(UInt64(size))
+                if case .disconnect(let farewell) = packet { check(farewell.reason) }
                 if case .connack(let connack) = packet { handle(connack) } else { received(packet) }
             }
         } catch { world.fail(.protocolError, "\(id) got a malformed packet: \(error)") }
+    }
+
+    private func check(_ farewell: ReasonCode) {
+        world.trace(id, "is disconnected: \(farewell)")
+        guard farewell == .sessionTakenOver, !mayBeTakenOver else { return }
+        world.report(.takeoverUntrue, "\(node?.name ?? "") tells \(id) of a takeover without another connection")
     }
 
     private func handle(_ connack: ConnackPacket) {

@@ -1,6 +1,8 @@
 /// What goes wrong for a while, at one node unless it says otherwise.
 enum Fault: CaseIterable {
     case kill, powerLoss, freeze
+    /// The process runs only for moments, as on a starved CPU.
+    case stutter
     /// All nodes lose power at once.
     case blackout
     case cutLink, oneWayCut, isolation
@@ -12,9 +14,19 @@ enum Fault: CaseIterable {
     case readErrors, fullDisk, slowDisk, stalledDisk, flippedByte
     /// The disks of all nodes stall.
     case stalledStorage
+    /// Each sync of the Raft logs takes long, on all nodes.
+    case slowSyncs
     /// All receivers refuse each row.
     case refusingReceivers
     case noWayToReceivers
+
+    static let cuttingLinks: Set<Fault> = [.cutLink, .oneWayCut, .isolation, .closedPort]
+    /// A stalled disk may block the shards too.
+    static let delayingLinks = cuttingLinks.union([.freeze, .stutter, .delay, .slowDisk, .stalledDisk, .stalledStorage])
+
+    /// Milliseconds. The nodes keep serving during these, but too slowly for a ``Probe``, so they end within the
+    /// ``Streaks/tolerance``.
+    var maxDuration: Int64 { self == .stutter || self == .slowSyncs ? 6000 : .max }
 }
 
 /// A fault that has begun.

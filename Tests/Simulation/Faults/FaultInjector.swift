@@ -32,6 +32,11 @@ final class FaultInjector {
         records.contains { faults.contains($0.fault) && (node == nil || $0.node == node) && $0.during.overlaps(times) }
     }
 
+    /// When the first of these faults began that was active during these times.
+    func start(of faults: Set<Fault>, during times: ClosedRange<Int64>) -> Int64? {
+        records.first { faults.contains($0.fault) && $0.during.overlaps(times) }?.during.lowerBound
+    }
+
     /// Begins up to three faults within the next seconds.
     func schedule(witnesses: Witnesses) {
         // In addition, because it is often not allowed, and shows most together with a failover.
@@ -83,7 +88,9 @@ final class FaultInjector {
         let nodes = world.nodes.filter(\.isSupervised)
         let leaders = nodes.filter(leads)
         let node = world.pick(leaders.isEmpty || world.chance(oneIn: 2) ? nodes : leaders)
-        if let node, let fault = world.pick(Fault.allCases) { begin(fault, at: node, for: duration) }
+        if let node, let fault = world.pick(Fault.allCases) {
+            begin(fault, at: node, for: min(duration, fault.maxDuration))
+        }
     }
 
     private func after(_ delay: Int64, _ body: @escaping () -> Void) {
@@ -121,18 +128,26 @@ final class FaultInjector {
         }
     }
 
+    /// Calls `set(true)` now, and `set(false)` once no fault holds `key`.
+    private func hold(_ key: String, for duration: Int64, _ set: @escaping (_ isBroken: Bool) -> Void) {
+        holds[key, default: 0] += 1
+        set(true)
+        world.after(duration) { [self] in
+            holds[key, default: 0] -= 1
+            if holds[key] == 0 { set(false) }
+        }
+    }
+
+    private func stutter(_ node: SimulatedNode, until end: Int64, pause: Int64) {
+        guard world.now < end else { return }
+        hold("process \(node.name)", for: min(pause, end - world.now)) { node.isFrozen = $0 }
+        world.after(pause + 30) { [self] in stutter(node, until: end, pause: pause) }
+    }
+
     private func apply(_ fault: Fault, at node: SimulatedNode, peers: [SimulatedNode], for duration: Int64) {
         let world = world
         let disk = node.disk
-        /// Calls `set(true)` now, and `set(false)` once no fault holds `key`.
-        func hold(_ key: String, _ set: @escaping (_ isBroken: Bool) -> Void) {
-            holds[key, default: 0] += 1
-            set(true)
-            world.after(duration) { [self] in
-                holds[key, default: 0] -= 1
-                if holds[key] == 0 { set(false) }
-            }
-        }
+        func hold(_ key: String, _ set: @escaping (_ isBroken: Bool) -> Void) { self.hold(key, for: duration, set) }
         let diskName = "\(ObjectIdentifier(disk))"
         switch fault {
         case .kill: disks.crash([node], losesPower: false, for: duration)
@@ -140,6 +155,7 @@ final class FaultInjector {
         case .blackout: disks.crash(world.nodes.filter(\.isSupervised), losesPower: true, for: duration)
         case .freeze:
             hold("process \(node.name)") { node.isFrozen = $0 }
+        case .stutter: stutter(node, until: world.now + duration, pause: world.draw(100...1500))
         case .cutLink, .oneWayCut, .isolation:
             for peer in peers {
                 hold("link \([node.name, peer.name].sorted())") { isCut in
@@ -158,6 +174,9 @@ final class FaultInjector {
         case .slowDisk: disks.slowDown(disk, until: world.now + duration, latency: world.draw(20...400))
         case .stalledDisk: disks.stall(disk, for: duration)
         case .stalledStorage: for node in world.nodes { disks.stall(node.disk, for: duration) }
+        case .slowSyncs:
+            let latency: Int64 = world.draw(100...800)
+            hold("syncs") { isSlow in for node in world.nodes { node.disk.syncLatency = isSlow ? latency : 0 } }
         case .flippedByte: disks.flipByte(on: node, restartsAfter: duration)
         case .refusingReceivers: hold("receivers") { world.rows.outage = $0 ? .refusing : nil }
         case .noWayToReceivers: hold("receivers") { world.rows.outage = $0 ? .unreachable(from: node) : nil }

@@ -30,7 +30,10 @@ final class SimulatedNode {
     var joinsAsTarget = 0
     /// The load balancer sends it new clients.
     var isBalanced = false {
-        didSet { if !isBalanced { world.voters.release(self) } }
+        didSet {
+            if !isBalanced { world.voters.release(self) }
+            if isBalanced, !oldValue { linksBeganAt = world.now }
+        }
     }
     /// `cluster.expected_cores`; nil for a node without discovery.
     var expectedCores: Int?
@@ -42,6 +45,11 @@ final class SimulatedNode {
     var clockOffset: Int64 = 0 {
         didSet { process?.runtime.clockOffset = clockOffset }
     }
+
+    /// When its process last started or ended, or joined the cluster.
+    private(set) var linksBeganAt: Int64 = 0
+    /// When its process last ended or was frozen.
+    private(set) var interruptedAt: Int64 = 0
 
     private var restartAt: Int64 = 0
 
@@ -88,7 +96,10 @@ final class SimulatedNode {
     /// It ends with the process.
     var isFrozen: Bool {
         get { process?.runtime.isFrozen ?? false }
-        set { process?.runtime.isFrozen = newValue }
+        set {
+            process?.runtime.isFrozen = newValue
+            if newValue { interruptedAt = world.now }
+        }
     }
 
     /// What clients have done since the shards last ran.
@@ -102,6 +113,7 @@ final class SimulatedNode {
         if process == nil, isSupervised, world.now >= restartAt {
             world.trace(name, "starts")
             restartAt = .max
+            linksBeganAt = world.now
             process = NodeProcess(on: self)
         }
         process?.step()
@@ -113,6 +125,8 @@ final class SimulatedNode {
         restartAt = world.now + milliseconds
         guard let ended = process.take() else { return }
         world.trace(name, "ends")
+        linksBeganAt = world.now
+        interruptedAt = world.now
         ended.kill(losesPower: losesPower)
     }
 

@@ -154,6 +154,31 @@ final class Operator {
         }
     }
 
+    /// Stops or kills the members one after another, and starts them in another order. The first may run alone for
+    /// seconds, without a quorum.
+    func restartAll() {
+        start(on: world.nodes) { [self] () throws(Violation) in
+            world.trace("operator", "restarts the whole cluster")
+            let nodes = members
+            let killsPerThree = world.draw(0...3)
+            let stopsWithin: Int64 = world.pick([0, 1000, 4000]) ?? 0
+            var running = nodes.count
+            for node in nodes {
+                world.spawn { [self] () throws(Violation) in
+                    try world.run(for: world.draw(0...stopsWithin))
+                    node.isSupervised = false
+                    if world.draw(1...3) <= killsPerThree { node.kill(for: 0) } else { try node.stop(for: 0) }
+                    running -= 1
+                }
+            }
+            try world.wait(for: "all nodes stop") { running == 0 }
+            let startsWithin: Int64 = world.pick([1000, 8000, 8000]) ?? 0
+            for node in nodes { world.after(world.draw(0...startsWithin)) { node.isSupervised = true } }
+            try world.run(for: startsWithin + Scheduler.stepMilliseconds)
+            world.reached.insert(.restartedCluster)
+        }
+    }
+
     func recover() {
         guard members.count(where: { $0.role == .core }) > 1, !members.contains(where: \.disk.hasDamage) else { return }
         start(on: world.nodes) { [self] () throws(Violation) in try Recovery(world: world).run() }

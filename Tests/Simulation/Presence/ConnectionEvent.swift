@@ -28,6 +28,8 @@ struct ConnectionEvent {
         self.init(json: message.payload)
     }
 
+    var isTakeover: Bool { reason == "takenover" || reason == "discarded" }
+
     /// `connected` or the reason, with `:USERNAME` if there is one.
     var word: String { (reason ?? "connected") + (username.map { ":" + $0 } ?? "") }
 

@@ -119,6 +119,11 @@ final class RowAudit {
         return .delivered
     }
 
+    /// Whether the node's requests to the edited webhooks fail without an answer.
+    func cannotReachReceivers(_ node: SimulatedNode) -> Bool {
+        if case .unreachable(let cutOff) = outage, cutOff === node { true } else { isUnavailable }
+    }
+
     private func outage(of receiver: Int) -> Outage? {
         receiver == RuleBook.slowReceiver ? slowReceiver : receiver == RuleBook.healthyReceiver ? nil : outage
     }

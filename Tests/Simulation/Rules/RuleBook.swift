@@ -1,5 +1,5 @@
 /// One generation of the cluster's rules: a rule with inline webhooks, which the operator edits, and those of the
-/// ``StateAudit``, the ``QoS0RowAudit``, the ``Overload`` and the republished messages.
+/// audits, the ``Overload`` and the republished messages.
 struct RuleBook: Equatable {
     struct Sending: Equatable {
         /// Nil for `auto`.
@@ -69,12 +69,26 @@ struct RuleBook: Equatable {
           bursts:
             sql: SELECT topic, int(payload) AS number, number mod \(Self.lanes) AS lane FROM "\(Self.burstTopic)"
             actions: [\(burstActions)]
+          presence:
+            sql: \(ConnectionEvent.sql) WHERE is_not_null(username)
+            actions: [\(eventAction(body: "${.}", buffer: "replicate: \(policy)"))]
+          drops:
+            sql: \(OutageAudit.sql)
+            actions: [\(eventAction(body: OutageAudit.body, buffer: "mode: memory"))]
         \(state.text)
         """
     }
 
     private func buffer(onFull: Limits.FullPolicy = .block) -> String {
         "replicate: \(policy), max_age: infinity, max_bytes: \(Limits.bufferBytes), on_full: \(onFull.rawValue)"
+    }
+
+    private func eventAction(body: String, buffer: String) -> String {
+        """
+        {webhook: {url: 'http://receiver\(PresenceAudit.receiver).test/', body: '\(body)', \
+        headers: {content-type: text/plain, x-version: '0'}, buffer: {\(buffer), max_age: infinity}, \
+        retry: {initial: 100ms, max: 1s}, circuit_breaker: {open_for: 1s}}}
+        """
     }
 
     private var qos0Actions: String {

@@ -44,6 +44,10 @@ final class SimulatedSink: Sink {
             verdict = .retryable(reason: "unavailable")
         } else if world.scriptedRows != nil {
             world.scriptedRows? += frames.map { ($0.id.text, String(decoding: $0.body, as: UTF8.self)) }
+        } else if receiver == PresenceAudit.receiver, world.rows.cannotReachReceivers(node) {
+            verdict = .retryable(reason: "unavailable")
+        } else if receiver == PresenceAudit.receiver {
+            for frame in frames where !world.outages.receive(frame) { world.presence.receive(frame) }
         } else if receiver == StateAudit.receiver {
             frames.forEach(world.state.receive)
         } else if receiver == QoS0RowAudit.receiver || receiver == QoS0RowAudit.witnessReceiver {

@@ -32,6 +32,7 @@ final class ScriptedClient: SimulatedClient {
     override var mayConnect: Bool { connectionCount == 0 }
     override var connectsToFrozenNodes: Bool { true }
     override var noticesSilence: Bool { options.noticesSilence }
+    override var mayBeTakenOver: Bool { true }
     override var will: WillMessage? { options.will }
     override var username: String? { options.username }
     override func connected(isPresent: Bool) { connack = (.success, isPresent) }
