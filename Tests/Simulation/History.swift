@@ -116,6 +116,7 @@ final class History {
         repeat {
             try awaitActions()
             try review.awaitSettled()
+            if admin.isIdle { try world.presence.check() }
         } while !admin.isIdle
     }
 

@@ -144,7 +144,7 @@ final class Workload {
         try retained.finish()
         try world.rows.finish()
         try world.state.finish()
-        try world.presence.finish()
+        try world.presence.check()
     }
 
     private func finishSubscribers() throws(Violation) {

@@ -44,8 +44,11 @@ final class OutageAudit {
         try world.run(atMost: Workload.maxDrainTime) { subscribers.allSatisfy(\.isComplete) }
         for (row, reason) in dropped where received.contains(row) {
             // Another transmission may have been dropped.
-            guard streams.first(where: { $0.topic == row.topic })?.messages[row.number].transmissions == 1 else { continue }
-            world.report(.dropUntrue, "message \(row.number) of \(row.topic) has arrived, and was dropped for \(reason)")
+            guard streams.first(where: { $0.topic == row.topic })?.messages[row.number].transmissions == 1 else {
+                continue
+            }
+            world.report(
+                .dropUntrue, "message \(row.number) of \(row.topic) has arrived, and was dropped for \(reason)")
         }
     }
 }

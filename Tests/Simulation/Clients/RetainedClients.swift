@@ -61,7 +61,7 @@ final class RetainedReader: SimulatedClient {
 
     init(_ topics: [String], on node: SimulatedNode) {
         self.topics = topics
-        super.init("reader-\(node.name)-\(node.world.now)", expiry: 0, in: node.world)
+        super.init("reader-\(node.name)-\(topics.count)-\(node.world.now)", expiry: 0, in: node.world)
         pinnedNode = node
     }
 

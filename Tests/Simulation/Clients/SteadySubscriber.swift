@@ -72,7 +72,8 @@ final class SteadySubscriber: SimulatedClient {
         onMessage(stream, number)
         progress[index].copies[number, default: 0] += 1
         if progress[index].copies[number, default: 0] > sent.transmissions {
-            world.report(.messageDuplicated, "\(id) got message \(number) of \(stream.topic) more often than it was sent")
+            world.report(
+                .messageDuplicated, "\(id) got message \(number) of \(stream.topic) more often than it was sent")
         }
         if world.now - (sent.acknowledgement?.at ?? world.now) > 3000, sent.firstNode !== node {
             world.reached.insert(.messageOutlastedOutage)

@@ -56,8 +56,15 @@ struct EventSequence {
         }
     }
 
-    /// A connection that outlasts its `node_down` starts again, so the ends are compared with the starts.
-    var connectionWithSecondEnd: Int? { connections.filter { $0.value.ends > max(1, $0.value.starts) }.keys.min() }
+    /// For a receiver that loses no event, once all have arrived.
+    func check() {
+        if !isTrue { report(.presenceWrong, "a false last event") }
+        if let number = connectionWithoutEnd { report(.presenceEndMissing, "no end of connection \(number)") }
+        // A connection that outlasts its `node_down` starts again.
+        if let number = connections.filter({ $0.value.ends > max(1, $0.value.starts) }).keys.min() {
+            report(.presenceEndRepeated, "a second end of connection \(number)")
+        }
+    }
 
     func report(_ check: Check, _ finding: String) {
         let state = device.isConnected ? "has connection \(device.connectionCount)" : "is offline"

@@ -14,8 +14,6 @@ final class PresenceAudit {
 
     init(in world: World) { self.world = world }
 
-    private var devices: [TrackedDevice] { sequences.map(\.device) }
-
     func device(named id: Substring?) -> TrackedDevice? { index(of: id).map { sequences[$0].device } }
 
     private func index(of id: Substring?) -> Int? {
@@ -44,35 +42,27 @@ final class PresenceAudit {
         sequences[index].append(event)
     }
 
-    /// Once the faults have ended, and the actions' queues are empty.
-    func finish() throws(Violation) {
+    /// Whenever the faults have ended and the cluster has settled. Blocks.
+    func check() throws(Violation) {
+        let resting = sequences.indices.filter { !sequences[$0].device.isMoving }
+        let devices = resting.map { sequences[$0].device }
+        let delivered = world.rows.isUnavailable ? [] : resting
         try world.run(atMost: Workload.maxDrainTime) {
-            sequences.allSatisfy { $0.isTrue && $0.connectionWithoutEnd == nil && $0.device.isSettled }
-                && subscribers.allSatisfy(\.outdated.isEmpty)
+            devices.allSatisfy(\.isSettled) && subscribers.allSatisfy(\.outdated.isEmpty)
+                && delivered.allSatisfy { sequences[$0].isTrue && sequences[$0].connectionWithoutEnd == nil }
         }
-        for sequence in sequences {
-            if !sequence.isTrue { sequence.report(.presenceWrong, "a false last event") }
-            if let number = sequence.connectionWithoutEnd {
-                sequence.report(.presenceEndMissing, "no end of connection \(number)")
-            }
-            if let number = sequence.connectionWithSecondEnd {
-                sequence.report(.presenceEndRepeated, "a second end of connection \(number)")
-            }
-        }
-        try checkAnnouncements()
-    }
-
-    private func checkAnnouncements() throws(Violation) {
+        for index in delivered { sequences[index].check() }
         let end = world.now + Streaks.tolerance
-        for node in world.nodes where node.isMember {
-            while let difference = try difference(on: node) {
+        // The operator may replace a damaged node at any time.
+        for node in world.nodes where node.isMember && !node.disk.hasDamage {
+            while let difference = try difference(of: devices, on: node) {
                 guard world.now < end else { return world.report(.onlineNotRetained, "\(node.name) has \(difference)") }
                 try world.run(for: 1000)
             }
         }
     }
 
-    private func difference(on node: SimulatedNode) throws(Violation) -> String? {
+    private func difference(of devices: [TrackedDevice], on node: SimulatedNode) throws(Violation) -> String? {
         let values = try RetainedReader.read([TrackedDevice.filter], on: node)
         return devices.first { $0.isConnected && values[$0.topic] != $0.announcement }
             .map { "'\(values[$0.topic] ?? "")' on \($0.topic), while its device has connection \($0.connectionCount)" }

@@ -44,7 +44,9 @@ final class SystemSubscriber: SimulatedClient {
 
     /// Those whose last event is not true, although the subscriber is owed the next.
     var outdated: [EventSequence] {
-        sequences.values.filter { !$0.isTrue && !mayHaveMissedChange(of: $0.device) }.sorted { $0.device.id < $1.device.id }
+        sequences.values.filter { !$0.isTrue && !mayHaveMissedChange(of: $0.device) }.sorted {
+            $0.device.id < $1.device.id
+        }
     }
 
     /// Events wait while there is no quorum.
@@ -63,7 +65,9 @@ final class SystemSubscriber: SimulatedClient {
         if time <= subscribedAt || world.faults.wasActive(Fault.cuttingLinks, during: time - 5000...world.now) {
             return true
         }
-        guard device.isConnected, let source = device.node else { return world.nodes.contains { $0.interruptedAt >= time } }
+        guard device.isConnected, let source = device.node else {
+            return world.nodes.contains { $0.interruptedAt >= time }
+        }
         return source !== node && !world.readiness.isReady(source, since: time - 2000)
     }
 }

@@ -26,26 +26,31 @@ final class TrackedDevice: SimulatedClient {
     /// Otherwise it stays offline once it has stopped moving and its connection ends.
     private let returns: Bool
     private let hasWill: Bool
+    private let hasKeepAlive: Bool
 
     init(number: Int, in world: World) {
         topic = "meters/\(Self.prefix)\(number)"
         movesUntil = world.now + world.draw(1000...10_000)
         returns = !world.chance(oneIn: 3)
         hasWill = !world.chance(oneIn: 3)
+        hasKeepAlive = world.chance(oneIn: 2)
         super.init("\(Self.prefix)\(number)", expiry: world.chance(oneIn: 2) ? .max : 0, in: world)
     }
 
     /// What it retains on its topic.
     var announcement: String { "online \(connectionCount)" }
 
-    /// Only a fault changes its state.
-    var isSettled: Bool { world.now >= movesUntil && (isConnected ? announcedAt != nil : node == nil && !returns) }
+    var isMoving: Bool { world.now < movesUntil }
+    /// It is offline permanently, or connected with its `online` acknowledged.
+    var isSettled: Bool { isConnected ? announcedAt != nil : node == nil && !returns }
 
-    override var mayConnect: Bool { world.now >= retryAt && (returns || world.now < movesUntil) }
+    override var mayConnect: Bool { world.now >= retryAt && (returns || isMoving) }
+    override var noticesSilence: Bool { hasKeepAlive }
     override var username: String? { "\(connectionCount)" }
     override var will: WillMessage? {
         guard hasWill else { return nil }
-        return WillMessage(topic: topic, payload: Array("offline \(connectionCount)".utf8), qos: .atLeastOnce, retain: true)
+        return WillMessage(
+            topic: topic, payload: Array("offline \(connectionCount)".utf8), qos: .atLeastOnce, retain: true)
     }
 
     override func connected(isPresent: Bool) {
@@ -80,7 +85,7 @@ final class TrackedDevice: SimulatedClient {
         if let announcedAt, world.readiness.hasStored(on: node, after: announcedAt + 500) {
             served.insert(connectionCount)
         }
-        if world.now < movesUntil, refusedAt == nil, world.chance(oneIn: 4) { move() }
+        if isMoving, refusedAt == nil, world.chance(oneIn: 4) { move() }
         return 500
     }
 
