@@ -85,6 +85,8 @@ final class RuleRunner {
         record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
         var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)
         traits.hops = source.hops
+        // A window that its time has closed has no source.
+        if rule.listens(to: .messageQueued) { traits.hops |= MessageTraits.queuedEventMark }
         let none = Bytes(start: nil, count: 0)
         let message = MessageView(
             topic: source.topic, properties: none, payload: none, traits: traits,

@@ -69,7 +69,7 @@ def test_an_offline_agent_gets_one_notification(sluice, client, faulty_receiver)
     agent.disconnect()
     client(broker, "customer-7").publish_all("support/7/chat", [b"Hello", b"Anybody?"], 1)
     wait_for(lambda: ntfy.seen and broker.rule("notify")["matched"] == 2, 15, "two events")
-    assert [(request.headers["Authorization"], request.json()) for request in ntfy.seen] == [
+    assert [(request.headers["Authorization"], request.json) for request in ntfy.seen] == [
         ("Bearer tk_test", {"topic": "agent-mei", "message": "customer-7 is waiting for you."})
     ]
 

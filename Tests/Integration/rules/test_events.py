@@ -168,7 +168,8 @@ def test_access_control_says_what_is_decided_today(story):
     assert checks == {
         ("subject", "subscribe", "t/+"), ("subject", "subscribe", "shared/x"), ("other", "subscribe", "own"),
         ("other", "publish", "t/1"), ("other", "publish", "t/2"), ("other", "publish", "nobody/listens"),
-        ("other", "publish", "own"), ("other", "publish", "typed")}
+        ("other", "publish", "own"), ("other", "publish", "typed"), ("absent", "subscribe", "later"),
+        ("other", "publish", "later")}
     assert {(line["result"], line["authz_source"]) for line in of(lines, "client.check_authz_complete")} == {("allow", "default")}
 
 
