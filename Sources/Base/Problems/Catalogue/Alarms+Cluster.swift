@@ -71,7 +71,7 @@ extension Alarms {
             Wording(
                 subject: $0.member, details: ["node": .text($0.member)],
                 cause: "\($0.member) is down, or \($0.observer) cannot reach it",
-                next: "start it or check the network; "
+                next: "start it, or check the network and whether it is paused; "
                     + "if it is permanently lost: sluice ctl cluster force-leave \($0.member)")
         }
 
@@ -148,7 +148,7 @@ extension Alarms {
         ) {
             Wording(
                 details: ["node": .text($0.node), "sync_ms": .integer($0.milliseconds)],
-                cause: "the disk of \($0.node) is slow: a sync takes \($0.milliseconds) ms, "
+                cause: "the disk of \($0.node) is slow: a synced write takes \($0.milliseconds) ms, "
                     + "which delays acknowledgements and elections",
                 next: $0.next)
         }

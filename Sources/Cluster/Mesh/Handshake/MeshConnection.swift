@@ -81,14 +81,15 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
 
     func connected(_ socket: any MeshSocket) {
         self.socket = socket
-        // Who dials has another try to make.
-        let limit = TimeAmount.milliseconds(
-            Int64(
-                min(
-                    core.options.handshakeMilliseconds,
-                    isDialer ? max(1000, core.options.failureMilliseconds / 2) : .max)))
-        timeout = core.loop.scheduleTask(in: limit) { [weak self] in
-            self?.fail(nil, "the handshake timed out", counts: \.timedOut)
+        var limit = core.options.handshakeMilliseconds
+        // A first attempt leaves time for another one before the peer is declared down. A guest makes only one.
+        if let request, request.hello.intent != .guest, core.loop.now >= core.slowUntil {
+            limit = min(limit, max(1000, core.options.failureMilliseconds / 2))
+        }
+        timeout = core.loop.scheduleTask(in: .milliseconds(Int64(limit))) { [weak self] in
+            guard let self else { return }
+            if isDialer { core.slowUntil = core.loop.now + .seconds(30) }
+            fail(nil, "the handshake timed out", counts: \.timedOut)
         }
         if !isDialer { core.opened(self) }
     }
