@@ -22,8 +22,9 @@ final class QueueCoordinator {
     /// Milliseconds between passes while there are peers, or something is awaited.
     private static let tickInterval: Int64 = 250
     private static let sweepInterval: Int64 = 60_000
-    /// Milliseconds for which rows may be on their way into the shared log without an alarm.
-    private static let moveGrace: Int64 = 1000
+    /// Milliseconds for which rows may be on their way into the shared log without an alarm. After a join or a restart
+    /// they wait for an election.
+    private static let moveGrace: Int64 = 5000
     private static let announcementTimeout: Int64 = 5000
 
     let shared: SharedQueues
@@ -273,8 +274,8 @@ final class QueueCoordinator {
                 return entry.action.replicates && entry.removedAt == nil
                     && (supervisor.queue.flags.contains(.hasLocalRows) || supervisor.isMoving)
             }
-        unreplicatedSince =
-            isUnreplicated ? unreplicatedSince ?? (conditions.contains(.refusing) ? now - Self.moveGrace : now) : nil
+        let since = conditions.contains(.refusing) ? now - Self.moveGrace : unreplicatedSince ?? now
+        unreplicatedSince = isUnreplicated ? since : nil
         return unreplicatedSince.map { now - $0 >= Self.moveGrace } ?? false
     }
 }
