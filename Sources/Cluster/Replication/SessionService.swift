@@ -95,6 +95,8 @@ package final class SessionService: @unchecked Sendable {
     /// Waits until the node has been sent its sessions, and for as long as sessions of an earlier version are imported.
     /// - Parameter milliseconds: how long to wait for a leader.
     package func awaitSessions(milliseconds: Int64) {
+        // Otherwise a core would be ready until the loop's next tick finds its store behind the leader's.
+        defer { if client.state.contains(.replicated) { _ = ask { $0.publishMembership() } } }
         var deadline = runtime.now + milliseconds
         while runtime.now < deadline, !hasFailed {
             let state = client.state

@@ -35,9 +35,11 @@ final class ClusterSteps {
         case ("log-leader", 1...): try name(words) { $0.sessionLog?.part == "leader" }
         case ("watch", 1...): try words.map(world.node(labelled:)).forEach(watch.add)
         case ("troubles", 0):
+            // The simulation's limits are low on purpose.
+            let warnings = world.warnings.filter { !$0.contains("A limit is too low") }
             return [
                 "unready": .array(watch.lapses.map(JSONValue.string)),
-                "warnings": .array(world.warnings.map(JSONValue.string)),
+                "warnings": .array(warnings.map(JSONValue.string)),
             ]
         default: return nil
         }

@@ -124,7 +124,7 @@ final class SessionLogLoop {
         let (wanted, claim) = view.map(SessionRole.decide) ?? (.lone, nil)
         if view?.id != self.view?.id { leaveRole() }
         self.view = view
-        if let view { service.clusterChanged(view, store: measureLag(view, now: now)) }
+        publishMembership()
         if let claim, let view { service.proposeFounder(claim, replacing: view.founder) }
         if !wanted.continues(role), now >= problem?.retryAt ?? 0 { take(wanted, now: now) }
         service.storeWatch.publish(replica?.machine.store.log, failure: failure)
@@ -149,6 +149,11 @@ final class SessionLogLoop {
             report.applied = replica.isCurrent ? replica.machine.position.sequence : nil
             report.isDiskFull = replica.machine.store.log.admission.contains(.diskFull)
         }
+    }
+
+    /// Tells the node's client about the cluster, and whether this core's store has caught up.
+    func publishMembership() {
+        if let view { service.clusterChanged(view, store: measureLag(view, now: runtime.now)) }
     }
 
     private func measureLag(_ view: ClusterView, now: Int64) -> SessionLogState {
