@@ -45,6 +45,9 @@ final class RuleEvents {
         wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.isTopicArchive } ?? false
         wantsPing = sets[.clientPing] != nil
         presenceSets = [sets[.clientConnected], sets[.clientDisconnected]].compactMap { $0 }
+        for event in [EventName.clientConnected, .clientDisconnected] {
+            for sink in snapshot.byEvent[event]?.flatMap(\.directWorkers) ?? [] { sink.noteConnectionEvents() }
+        }
         needsPublisher = wantsDelivered || wantsAcked || wantsQueued || wantsDeliveryDropped
     }
 

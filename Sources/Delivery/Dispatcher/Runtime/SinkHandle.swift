@@ -97,6 +97,9 @@ package final class SinkHandle: Sendable {
     /// Whether rows that must be replicated would overtake the node's own, which are on their way or cannot be read.
     package var wouldReorderRows: Bool { delaysRows || refusesRows && !queue.isSharedLogRefusing }
 
+    /// A rule gives it the starts or ends of connections.
+    package func noteConnectionEvents() { if mayReplicate { queue.noteConnectionEvents() } }
+
     /// Whether the node's own rows are on their way into the shared log.
     package var isMovingRows: Bool { mayReplicate && queue.isMoving }
 

@@ -82,6 +82,7 @@ package final class ActionQueue: Sendable {
     private let rawFlags = Atomic<UInt8>(0)
     private let rawIsUnlisted = Atomic(false)
     private let rawIsSentByOthers = Atomic(false)
+    private let takesConnectionEvents = Atomic(false)
     private let changes = Atomic(0)
     private let damagedRows = Atomic(0)
     private let rawSenders = Atomic(Senders.all.rawValue)
@@ -245,9 +246,15 @@ package final class ActionQueue: Sendable {
 
     // MARK: The choice of the log, for an action that replicates
 
+    /// Its rows have to be in one order from here on, even those of the replicants of a single core. [ADR-0067]
+    package func noteConnectionEvents() {
+        if !takesConnectionEvents.exchange(true, ordering: .acquiringAndReleasing) { noteChange() }
+    }
+
     var belongsInSharedLog: Bool {
         logs.shared.conditions.contains(.replicated) || flags.contains(.hasSharedRows) || needsOneSender
             || isSentByOthers
+            || takesConnectionEvents.load(ordering: .acquiring) && logs.shared.conditions.contains(.hasPeers)
     }
 
     /// Whether the node has to store and send the rows itself.
