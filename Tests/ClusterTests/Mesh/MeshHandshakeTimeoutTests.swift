@@ -3,6 +3,7 @@ import ClusterSimulation
 import Logging
 import Mesh
 import NIOCore
+import Synchronization
 import Testing
 
 /// On simulated sockets, whose clock the test moves.
@@ -25,14 +26,35 @@ struct MeshHandshakeTimeoutTests {
         func disconnected(_ reason: String, isError: Bool) { isClosed = true }
     }
 
+    private final class Reasons: Sendable {
+        let all = Mutex<[String]>([])
+    }
+
+    /// Records the reasons of warnings.
+    private struct Recorder: LogHandler {
+        let reasons: Reasons
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.warning
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) {
+            let reason = event.metadata?["reason"]?.description ?? ""
+            reasons.all.withLock { $0.append(reason) }
+        }
+    }
+
     @Test func `A client that stops in the handshake is closed after its time, and no earlier`() throws {
         let network = SimulatedTCP(seed: 1)
         let server = network.makeProcess(host: "server", runtime: SystemRuntime())
         let dialer = network.makeProcess(host: "dialer", runtime: SystemRuntime())
         var options = try server.meshOptions(name: "n1@server", nodeID: 1)
         options.handshakeMilliseconds = 200
-        var logger = Logger(label: "mesh-test")
-        logger.logLevel = .critical
+        let reasons = Reasons()
+        let logger = Logger(label: "mesh-test") { _ in Recorder(reasons: reasons) }
         let mesh = TCPMesh(options, sockets: server, runtime: SystemRuntime(), logger: logger)
         try mesh.start()
         defer { for process in [server, dialer] { process.shutDown() } }
@@ -50,5 +72,7 @@ struct MeshHandshakeTimeoutTests {
         #expect(client.isAnswered && !client.isClosed)
         run(until: 220)
         #expect(client.isClosed && mesh.counters.refused.timedOut == 1)
+        let logged = reasons.all.withLock { $0 }
+        #expect(logged == ["the handshake timed out"])
     }
 }
