@@ -132,7 +132,8 @@ import Testing
                     sent += 1
                 }
                 let before = sent - publisher.unacknowledged.count
-                let pause = ContinuousClock.now + .milliseconds(100)
+                // Longer than an acknowledgement waits for the other node.
+                let pause = ContinuousClock.now + .seconds(1)
                 try pump(all, "a while") { ContinuousClock.now > pause || publisher.unacknowledged.count < 400 }
                 answered = sent - publisher.unacknowledged.count
                 if answered == before, publisher.unacknowledged.count >= 400 { break }
