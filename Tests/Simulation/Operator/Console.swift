@@ -1,5 +1,6 @@
 import Access
 import Control
+import Membership
 
 /// The operator's terminal: runs commands on the members, and repeats those that fail.
 final class Console {
@@ -41,9 +42,12 @@ final class Console {
     /// `cluster status`; nil without an answer.
     func status(on node: SimulatedNode) -> ClusterSummary? { try? node.run(ClusterOperations.status, Empty()) }
 
-    /// The status of any member that has a quorum and is not leaving.
+    /// Those that are not leaving, and that no recovery has left out.
+    var currentMembers: [SimulatedNode] { world.nodes.filter { $0.isBalanced && !$0.isLeftOut } }
+
+    /// The status of any of the ``currentMembers``, if it has a quorum.
     func clusterStatus() -> ClusterSummary? {
-        guard let node = world.pick(world.nodes.filter(\.isBalanced)), let status = status(on: node) else { return nil }
+        guard let node = world.pick(currentMembers), let status = status(on: node) else { return nil }
         return status.quorum == true && node.isBalanced ? status : nil
     }
 
@@ -83,7 +87,8 @@ extension ClusterSummary {
         guard ["up", "draining", "drained"].contains(entry.state) else { return "\(node.name) is \(entry.state)" }
         guard let log = entry.sessionLog, log.leader != nil else { return "\(node.name) has no session log leader" }
         guard node.role == .core else { return nil }
-        guard entry.part != "standby" else { return nil }
+        // With fewer voters, a standby is still copying the sessions.
+        if entry.part == "standby", voters ?? 0 >= MembershipPlan.voterLimit { return nil }
         // A replicant does not know which cores vote.
         guard ["voter", "core"].contains(entry.part) else { return "\(node.name) is \(entry.part) in the Raft log" }
         let votes = log.part == "lone" ? voters == 1 : log.part != "copying" && log.voters.contains(node.name)

@@ -35,7 +35,7 @@ struct Membership {
                 node.isSupervised = true
             }
             if !hasJoined, !isInCluster(node) {
-                guard let target = world.pick(world.nodes.filter { $0.isBalanced && $0 !== node }) else {
+                guard let target = world.pick(console.currentMembers.filter { $0 !== node }) else {
                     throw ControlError(.unreachable, "no node serves")
                 }
                 target.joinsAsTarget += 1

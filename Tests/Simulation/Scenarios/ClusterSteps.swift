@@ -9,6 +9,7 @@ import Membership
 ///     settle                          heals and starts everything, joins all nodes, and waits until they agree
 ///     members a b | voters a b | votes 7      what the largest cluster with a quorum must show
 ///     leader x y z | log-leader x y z         names that cluster's leader, or its session log's, `$x`, and its other cores `$y`, `$z`
+///     objection c on a                has why a's status does not let the operator count on c, or `none`
 ///     watch a b                       from here on, records when one of them stops being ready while it runs
 ///     troubles                        has those moments as `unready`, and all nodes' warnings and errors as `warnings`
 final class ClusterSteps {
@@ -33,6 +34,10 @@ final class ClusterSteps {
         case ("votes", 1): try world.expect(["\(labels { $0.part == "voter" }.count)"], words)
         case ("leader", 1...): try name(words) { $0.leader }
         case ("log-leader", 1...): try name(words) { $0.sessionLog?.part == "leader" }
+        case ("objection", 3):
+            let (node, observer) = try (world.node(labelled: words[0]), world.node(labelled: words[2]))
+            guard let status = world.console.status(on: observer) else { return ["error": "no answer"] }
+            return .string(status.problem(of: node) ?? "none")
         case ("watch", 1...): try words.map(world.node(labelled:)).forEach(watch.add)
         case ("troubles", 0):
             // The simulation's limits are low on purpose.
