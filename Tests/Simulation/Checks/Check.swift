@@ -49,7 +49,7 @@ enum Check: String, CaseIterable {
     // Presence.
     /// The last event that a receiver has got about a client is not true.
     case presenceWrong = "presence-wrong"
-    /// An event of a connection has followed one of a later connection.
+    /// An event of a connection has arrived between the start and the end of a later one.
     case presenceOrder = "presence-order"
     case presenceEndMissing = "presence-end-missing"
     case presenceEndRepeated = "presence-end-repeated"

@@ -11,8 +11,8 @@ struct EventSequence {
     let receiver: String
     private var events: [ConnectionEvent] = []
     private var connections: [Int: Connection] = [:]
-    /// The number of the newest accepted connection that had an event.
-    private var newest = 0
+    /// The number of the connection that the events show as open.
+    private var open: Int?
 
     init(of device: TrackedDevice, at receiver: String) {
         self.device = device
@@ -36,9 +36,10 @@ struct EventSequence {
             report(.takeoverUntrue, "a takeover without another connection")
         }
         // A node may read a CONNECT that the device has abandoned after a later one.
-        guard device.accepted.contains(number) else { return }
-        if number < newest { report(.presenceOrder, "an event of connection \(number) after one of \(newest)") }
-        newest = max(newest, number)
+        if let open, number < open, device.accepted.contains(number) {
+            report(.presenceOrder, "an event of connection \(number) during connection \(open)")
+        }
+        open = event.reason == nil ? number : nil
     }
 
     /// Whether the last event says what the device does at present.
