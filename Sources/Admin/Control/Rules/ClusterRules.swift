@@ -38,6 +38,8 @@ final class ClusterRules: RuleSource {
     private let alarms: AlarmTable
     private let logger: Logger
     private let current: Mutex<State>
+    /// A new replicant has a minute to join before its rule files raise an alarm.
+    private let joinDeadline: Int64
     private var options: RuleDeployment.Options { installer.compiler.options }
 
     init(
@@ -51,6 +53,7 @@ final class ClusterRules: RuleSource {
         self.follower = follower
         self.alarms = alarms
         self.logger = logger
+        joinDeadline = follower.runtime.now + 60_000
         current = Mutex(State(standalone: local.state.rules.bundles.isEmpty ? nil : local.state))
     }
 
@@ -238,7 +241,8 @@ final class ClusterRules: RuleSource {
     private func refused(_ failure: MetaFailure, _ report: RuleLoadReport) -> RuleLoadReport {
         var report = report
         report.refusal = failure
-        status.fail(inCluster: failure, generation: report.generation)
+        let awaitsJoin = failure == .notJoined && follower.runtime.now < joinDeadline
+        status.fail(inCluster: failure, generation: report.generation, raisesAlarm: !awaitsJoin)
         guard setRetryScheduled(true) else { return report }
         follower.schedule(after: .seconds(2)) { [weak self] in
             guard let self, setRetryScheduled(false), case let report = submitFiles(again: false), report.isActive

@@ -91,8 +91,9 @@ final class RuleLoadStatus: Sendable {
         alarms.activate(Alarms.rules.notLoaded(.invalid(errors: report.errors, generation: report.generation)))
     }
 
-    func fail(inCluster failure: MetaFailure, generation: Int) {
+    func fail(inCluster failure: MetaFailure, generation: Int, raisesAlarm: Bool) {
         state.withLock { $0.lastFailure = failure.description }
+        guard raisesAlarm else { return }
         alarms.activate(
             Alarms.rules.notLoaded(.byCluster(reason: failure.reason, next: failure.next, generation: generation)))
     }

@@ -27,7 +27,7 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// A replicant stores no changes itself.
-    static let notJoined = refused(
+    package static let notJoined = refused(
         reason: "this replicant has not joined a cluster", next: "sluice ctl cluster join <Node>")
 
     /// Without the next step.
