@@ -135,7 +135,10 @@ extension MeshCore {
             }
             peer.link?.pump()
         }
+        owner.setMembers(memberSlots)
     }
+
+    private var memberSlots: UInt64 { members.keys.compactMap { peers[$0] }.reduce(0) { $0 | 1 << UInt64($1.slot) } }
 
     private func publish() {
         let up = slots.compactMap { $0?.peer }
@@ -212,6 +215,7 @@ extension MeshCore {
             if !peer.isWanted, !mayStay(peer.link?.hello) { retire(peer, "the node is no longer a member") }
         }
         for member in members.values.sorted(by: { $0.name < $1.name }) { enlist(member) }
+        for owner in owners { owner?.setMembers(memberSlots) }
         for stream in streams where !mayStay(stream.hello) {
             stream.close("the node is no longer a member")
         }

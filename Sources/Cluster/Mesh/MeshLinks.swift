@@ -93,10 +93,13 @@ package protocol MeshLaneOwner: AnyObject, Sendable {
     /// The same with details. By default it calls ``down(_:)``.
     /// - Parameter unacknowledged: the lane's batches, oldest first. They belong to the owner again.
     func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer])
+    /// The slots of the other members, whether they are up or not, as a bit mask. By default it does nothing.
+    func setMembers(_ slots: UInt64)
 }
 
 extension MeshLaneOwner {
     package func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer]) { down(peer) }
+    package func setMembers(_ slots: UInt64) {}
 }
 
 /// The links between this node and all others: authenticated, encrypted, bounded. Thread-safe.

@@ -114,13 +114,12 @@ final class SteadySubscriber: SimulatedClient {
             && world.readiness.hasStored(on: node, after: world.now - 3000)
     }
 
-    /// Only a node's memory has the messages of an outage, and the other node's filters. [docs/guide/durability.md]
+    /// Only the publisher's node has the messages of an outage, and a join has 2 s to link. [docs/guide/durability.md]
     private func metRestart(_ sent: Stream.Message, _ acknowledgement: Stream.Acknowledgement, on node: SimulatedNode)
         -> Bool
     {
-        guard let outage = world.faults.start(of: Fault.delayingLinks, during: sent.sentAt - 5000...acknowledgement.at)
-        else { return false }
-        return [sent.firstNode, acknowledgement.node, node].contains { $0.linksBeganAt >= outage - 2000 }
+        world.faults.wasActive(Fault.delayingLinks, during: sent.sentAt - 5000...acknowledgement.at)
+            && [sent.firstNode, acknowledgement.node, node].contains { $0.linksBeganAt >= sent.sentAt - 3000 }
     }
 
     /// Unless the connection ends meanwhile, or its queue has counted the drop.

@@ -32,11 +32,6 @@ final class FaultInjector {
         records.contains { faults.contains($0.fault) && (node == nil || $0.node == node) && $0.during.overlaps(times) }
     }
 
-    /// When the first of these faults began that was active during these times.
-    func start(of faults: Set<Fault>, during times: ClosedRange<Int64>) -> Int64? {
-        records.first { faults.contains($0.fault) && $0.during.overlaps(times) }?.during.lowerBound
-    }
-
     /// Begins up to three faults within the next seconds.
     func schedule(witnesses: Witnesses) {
         // In addition, because it is often not allowed, and shows most together with a failover.

@@ -34,28 +34,50 @@ final class LinkLane: MeshLaneOwner {
     func down(_ peer: MeshPeer, loss: MeshLoss, unacknowledged: [OutputBuffer]) {
         if lane == .state { links()?.stateDown(peer, loss) } else { links()?.messagesDown(peer, unacknowledged) }
     }
+
+    func setMembers(_ slots: UInt64) { if lane == .state { links()?.setMembers(slots) } }
 }
 
 /// What the mesh says, on its thread.
 extension NodeLinks {
+    /// Milliseconds in which a new member usually links. A starting node waits longer before it accepts clients.
+    private static let linkGrace: Int64 = 2000
+
     private static func isSlot(_ slot: Int) -> Bool { slot >= 0 && slot < 64 }
 
     // MARK: State
+
+    /// A member without a link is in an outage, because it may be running behind a broken one.
+    func setMembers(_ slots: UInt64) {
+        guard isStarted else { return }
+        let previous = exchange(&members, with: slots)
+        for slot in Slots(slots & ~previous) where peers[slot] == nil {
+            if outages[slot] == nil { router.setReach(.missing, of: slot) }
+            outages[slot, default: Outage()].graceEnd = services.runtime.now + Self.linkGrace
+        }
+        for slot in Slots(previous & ~slots) where peers[slot] == nil && outages[slot]?.incarnation == nil {
+            outages[slot] = nil
+            router.setReach(.down, of: slot)
+            for shard in shards { shard.execute { $0.nodeDown(slot, unacknowledged: [], mayReturn: false) } }
+        }
+    }
 
     func stateUp(_ peer: MeshPeer) {
         guard Self.isSlot(peer.slot), isStarted else { return }
         let name = peer.name.text
         let slot = peer.slot
-        // An outage lasts until the node has sent all its routes again. Its old ones stay meanwhile.
-        let isReturning = outages[slot] == peer.incarnation
+        // A process that returns keeps its old routes until it has sent them again.
+        let isReturning = outages[slot]?.incarnation == peer.incarnation
         if !isReturning {
-            outages[slot] = nil
             lostNodes.forget(slot)
+            let isInTime = services.runtime.now < outages[slot]?.graceEnd ?? .max
+            if isInTime || peer.featureLevel < ClusterFeatures.outages { outages[slot] = nil }
         }
+        let endsOutage = outages[slot] != nil
         if arrivals[slot].incarnation != peer.incarnation { arrivals[slot] = (peer.incarnation, [:]) }
         names.withLock { $0[slot] = name }
-        router.setReach(isReturning ? .awaited : .linked, of: slot)
-        for shard in shards { shard.execute { $0.nodeUp(peer, isReturning: isReturning) } }
+        router.setReach(endsOutage ? .awaited : .linked, of: slot)
+        for shard in shards { shard.execute { $0.nodeUp(peer, endsOutage: endsOutage, isReturning: isReturning) } }
         peers[slot] = Peer(
             peer: peer, node: RemoteNode(slot: slot, name: name, isBeforeThis: name < services.name),
             routes: lostNodes.takeRoutes(of: slot) ?? PeerRoutes())
@@ -81,9 +103,10 @@ extension NodeLinks {
     func stateDown(_ peer: MeshPeer, _ loss: MeshLoss) {
         guard Self.isSlot(peer.slot), isStarted else { return }
         up.bitwiseAnd(~(1 << UInt64(peer.slot)), ordering: .acquiringAndReleasing)
-        let isOutage = (loss == .silent || loss == .gone) && peer.featureLevel >= ClusterFeatures.outages
-        let isAwaited = isOutage && loss == .silent
-        outages[peer.slot] = isOutage ? peer.incarnation : nil
+        let mayReturn = (loss == .silent || loss == .gone) && peer.featureLevel >= ClusterFeatures.outages
+        let isAwaited = mayReturn && loss == .silent
+        let isOutage = mayReturn || members & 1 << UInt64(peer.slot) != 0
+        outages[peer.slot] = isOutage ? Outage(incarnation: mayReturn ? peer.incarnation : nil) : nil
         // At once for all routes; the entries are taken out afterwards.
         router.setReach(isAwaited ? .awaited : isOutage ? .missing : .down, of: peer.slot)
         witness.nodeDown(peer, loss: loss)
@@ -131,18 +154,22 @@ extension NodeLinks {
             reject(peer)
         }
         router.apply(changes, from: node)
+        if let routes = peers[slot]?.routes, routes.isCurrent, peers[slot]?.isBack == false {
+            peers[slot]?.isBack = true
+            current.withLock { _ = $0.insert(node.name) }
+            endOutage(of: slot)
+        }
         // The acknowledgement tells the other node that all shards here route by the batch. Its SUBACKs wait for it.
         if StateBatch(of: bytes) == .routeDumpEnd || changes.contains(where: { $0.value != nil }) {
             mesh.acknowledgeNow(slot)
         }
-        if let routes = peers[slot]?.routes, routes.isCurrent, peers[slot]?.isBack == false {
-            peers[slot]?.isBack = true
-            current.withLock { _ = $0.insert(node.name) }
-            guard outages.removeValue(forKey: slot) != nil else { return }
-            // In this order, so that a shard holds nothing more once it has resumed.
-            router.setReach(.linked, of: slot)
-            for shard in shards { shard.execute { $0.resume(slot) } }
-        }
+    }
+
+    private func endOutage(of slot: Int) {
+        guard outages.removeValue(forKey: slot) != nil else { return }
+        // In this order, so that a shard holds nothing more once it has resumed.
+        router.setReach(.linked, of: slot)
+        for shard in shards { shard.execute { $0.resume(slot) } }
     }
 
     private func requestDump(from slot: Int) {
@@ -229,11 +256,11 @@ extension NodeLinks {
         let bit: UInt64 = 1 << UInt64(peer.slot)
         pressedBy.bitwiseAnd(~bit, ordering: .relaxed)
         pressing.bitwiseAnd(~bit, ordering: .relaxed)
-        let isOutage = outages[peer.slot] != nil
+        let mayReturn = outages[peer.slot]?.incarnation != nil
         let batches = unacknowledged.filter { $0.count >= MessageBatch.headerBytes }
         for (index, shard) in shards.enumerated() {
             nonisolated(unsafe) let own = batches.filter { MessageBatch.shard(of: $0.bytes) == index }  // handed over
-            shard.execute { $0.nodeDown(peer.slot, unacknowledged: own, isOutage: isOutage) }
+            shard.execute { $0.nodeDown(peer.slot, unacknowledged: own, mayReturn: mayReturn) }
         }
     }
 

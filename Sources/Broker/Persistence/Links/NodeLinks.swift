@@ -5,7 +5,7 @@ import Synchronization
 
 /// What this node tells the others and is told by them: routes, messages, retained topics.
 ///
-/// `@unchecked Sendable`: `peers`, `outages`, `arrivals` and `inboxes` belong to the mesh's thread, the rest is
+/// `@unchecked Sendable`: `peers`, `members`, `outages`, `arrivals` and `inboxes` belong to the mesh's thread, the rest is
 /// thread-safe or does not change. Outlives no shard: the mesh ends before the node goes.
 final class NodeLinks: @unchecked Sendable {
     /// A node that can be reached.
@@ -17,6 +17,14 @@ final class NodeLinks: @unchecked Sendable {
         var isDamaged = false
         /// All of its routes have come since it is up.
         var isBack = false
+    }
+
+    /// The time for which a node lacks this node's messages. It ends when the node has sent all its routes. [ADR-0068]
+    struct Outage {
+        /// The process that gets the held messages if it returns. Any other one only gets their topics.
+        var incarnation: UInt64?
+        /// Monotonic milliseconds. A first link before then belongs to an ordinary start or join, and disconnects nobody.
+        var graceEnd = Int64.min
     }
 
     let mesh: any MeshLinks
@@ -31,8 +39,10 @@ final class NodeLinks: @unchecked Sendable {
     let routes: RouteAnnouncer
     let lostNodes: LostNodes
     let witness: OutageWitness
-    /// By slot, the incarnations that get their messages if they return.
-    var outages: [Int: UInt64] = [:]
+    /// The other members, by slot.
+    var members: UInt64 = 0
+    /// By slot.
+    var outages: [Int: Outage] = [:]
     /// By slot, the last numbered batch that has arrived from each of the node's shards.
     var arrivals: [(incarnation: UInt64, lastNumbers: [Int: UInt64])] = Array(repeating: (0, [:]), count: 64)
     private let heldBytes = Guarded([Int](repeating: 0, count: 64))

@@ -142,6 +142,9 @@ final class NodeOutages {
         for slot in Slots(nodes & ~overflowed) { dropOldest(of: slot) { $0.stamp.sentAt < limit } }
     }
 
+    /// Reduces all messages to their topics.
+    func dropMessages(for slot: Int) { dropOldest(of: slot) { _ in true } }
+
     private func dropOldest(of slot: Int, while isDue: (Batch) -> Bool) {
         while let outage = outages[slot], let batch = outage.batches.first, isDue(batch) {
             outage.batches.removeFirst()

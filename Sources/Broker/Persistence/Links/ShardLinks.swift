@@ -45,7 +45,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     /// The nodes whose batches are held, even if their links are up again.
     private var suspended: UInt64 = 0
     /// By slot, of the node that was up last.
-    private var incarnations = [UInt64](repeating: 0, count: 64)
+    private var incarnations = [UInt64?](repeating: nil, count: 64)
     /// The nodes that lack acknowledged messages, as the other nodes have been told.
     private var lagging: UInt64 = 0
     /// The next acknowledgement of any node wakes the shard.
@@ -238,7 +238,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     private func announceLagging() {
         lagging = confirmations.lagging | outages.nodes
-        hub.witness.announce(lagging: Slots(lagging).map { incarnations[$0] }, behind: context.index)
+        hub.witness.announce(lagging: Slots(lagging).compactMap { incarnations[$0] }, behind: context.index)
     }
 
     func timerTick() {
@@ -299,24 +299,25 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     // MARK: Links
 
-    /// - Parameter isReturning: the link ends an outage, and ``resume(_:)`` follows.
-    func nodeUp(_ peer: MeshPeer, isReturning: Bool) {
+    /// - Parameters:
+    ///   - endsOutage: ``resume(_:)`` follows.
+    ///   - isReturning: it is the process that the messages are held for.
+    func nodeUp(_ peer: MeshPeer, endsOutage: Bool, isReturning: Bool) {
         let (slot, bit) = (peer.slot, UInt64(1) << UInt64(peer.slot))
         post(slot)
         associations[slot] = peer.association
         incarnations[slot] = peer.incarnation
         resumable = peer.featureLevel >= ClusterFeatures.outages ? resumable | bit : resumable & ~bit
-        if !isReturning {
-            outages.giveUp(slot)
-            suspended &= ~bit
-        }
+        suspended = endsOutage ? suspended | bit : suspended & ~bit
+        if !isReturning { outages.dropMessages(for: slot) }
+        if !endsOutage { outages.giveUp(slot) }
         if lagging != 0 { announceLagging() }
     }
 
     /// - Parameters:
     ///   - unacknowledged: this shard's batches, oldest first.
-    ///   - isOutage: whether the node gets their messages if it returns.
-    func nodeDown(_ slot: Int, unacknowledged: [OutputBuffer], isOutage: Bool) {
+    ///   - mayReturn: whether the node gets their messages if it returns.
+    func nodeDown(_ slot: Int, unacknowledged: [OutputBuffer], mayReturn: Bool) {
         associations[slot] = 0
         suspended |= 1 << UInt64(slot)
         post(slot)
@@ -324,7 +325,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         replays.removeAll { $0.slot == slot }
         confirmations.remove(slot)
         for batch in unacknowledged { withExtendedLifetime(batch) { outages.hold(batch.bytes, for: slot) } }
-        if !isOutage { outages.giveUp(slot) }
+        if !mayReturn { outages.giveUp(slot) }
     }
 
     /// Sends a node what it has missed. The router has its routes again.
