@@ -177,8 +177,13 @@ final class Admission {
         let commitsWithRecord = presence.commitsWithRecord(of: session)
         if !commitsWithRecord { rules.handOver() }
         connection.detachSession()
+        let announcesEnd = session.will != nil || !rules.deferred.isEmpty
+        session.hasAnnouncedEnd = announcesEnd
         sessions.clientLeft(session)
-        if commitsWithRecord { rules.handOver() }
+        if commitsWithRecord {
+            // The commit lets other nodes accept the client, so it must not precede the messages that leave with the tick.
+            if announcesEnd { rules.window.endEarly() } else { rules.handOver() }
+        }
         rules.forgetProcess(of: session.clientID)
         // A ban would punish the client for the outage.
         guard reason != Authorizer.failureReason, reason != PublishHandler.refusalReason else { return }

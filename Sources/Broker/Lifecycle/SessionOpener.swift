@@ -75,12 +75,21 @@ final class SessionOpener: @unchecked Sendable {
             client.enter(session, isPresent: false)
         case .here(let session): takeOver(session, for: client, packet: packet)
         case .elsewhere(let session, let owner):
-            let request = Request(
-                client: client, packet: packet, shard: context.index, owner: client.owner,
-                mountpoint: client.mountpoint,
-                numberIfAbandoned: client.numberIfAbandoned)
+            let request = makeRequest(client, packet)
             send(to: owner) { $0.handOver(session, request) }
+        case .departed(from: let shard):
+            let request = makeRequest(client, packet)
+            send(to: shard) { $0.endDeparture(request) }
         }
+    }
+
+    /// Call it twice a second.
+    func timerTick() { if context.index == 0 { registry.endOldDepartures() } }
+
+    private func makeRequest(_ client: any SessionClient, _ packet: ConnectPacket) -> Request {
+        Request(
+            client: client, packet: packet, shard: context.index, owner: client.owner, mountpoint: client.mountpoint,
+            numberIfAbandoned: client.numberIfAbandoned)
     }
 
     private func makeSession(_ packet: ConnectPacket, _ client: any SessionClient) -> Session {
@@ -138,6 +147,15 @@ final class SessionOpener: @unchecked Sendable {
     }
 
     // MARK: Moving between shards
+
+    /// Lets a client's next connection begin after this tick, which sends the will and the events of its last one.
+    /// [ADR-0067]
+    private func endDeparture(_ request: Request) {
+        scheduler.resume { [unowned self] in
+            registry.endDeparture(of: request.packet.clientID, from: context.index)
+            send(to: request.shard) { $0.open(for: request.client, packet: request.packet) }
+        }
+    }
 
     /// A connection on another shard wants a session that is here.
     private func handOver(_ session: Session, _ request: Request) {

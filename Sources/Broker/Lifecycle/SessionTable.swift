@@ -231,7 +231,7 @@ final class SessionTable {
 
     private static func deadline(of session: Session) -> Deadline? {
         let next = min(session.willAt ?? .max, session.expiresAt)
-        return next == .max ? nil : Deadline(at: next, session: session)
+        return next == .max ? nil : Deadline(at: max(next, session.deadlinesWaitUntil), session: session)
     }
 
     // MARK: Termination
@@ -280,7 +280,7 @@ final class SessionTable {
         session.retainedBacklog = RetainedBacklog()
         session.retainedRequests = []
         sessions[ObjectIdentifier(session)] = nil
-        registry.remove(session)
+        registry.remove(session, isDeparture: session.hasAnnouncedEnd)
 
         wills.publishWill(of: session)
         rules.forgetProcess(of: session.clientID)

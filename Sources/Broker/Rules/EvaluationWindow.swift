@@ -68,6 +68,9 @@ final class EvaluationWindow {
         due = .max
     }
 
+    /// Ends the window with this tick.
+    func endEarly() { end = .min }
+
     /// Begins the next window if this one has ended.
     @inline(__always)
     func advance(to now: Int64) {

@@ -80,6 +80,12 @@ final class Session: @unchecked Sendable {
     var isAbandoned = false
     /// Monotonic milliseconds at which it was taken from a fenced node while online; nil once its client has connected.
     var inheritedAt: Int64?
+    /// Monotonic milliseconds before which only a CONNECT applies its will's and its own deadline.
+    var deadlinesWaitUntil: Int64 = 0
+    /// Its last connection has ended with a will, or with an event that a rule has republished.
+    var hasAnnouncedEnd = false
+
+    var hasUnretainedWill: Bool { will?.message.traits.isRetained == false }
     /// Takes the messages in place of a client; see ``MessageTail``.
     var tail: TailBuffer?
 

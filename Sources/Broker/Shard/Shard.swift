@@ -292,6 +292,7 @@ final class Shard: @unchecked Sendable {
         handlers.connections.checkDeadlines()
         resumes.timerTick()
         sessions.expireDue()
+        opener.timerTick()
         wills.undecided.timerTick()
         sessions.passOnSharedBacklogs()
         delivery.sendLateRetained()

@@ -186,6 +186,7 @@ final class PresenceOrder: PresenceOrdering {
             // One that the log does not know is registered like any other.
             if shard.sessions.isSettled(session) { flush(session) }
         } else if !logs.hasPeers {
+            guard logs.node.registry.beginDeparture(of: clientID, from: shard.index) else { return }
             raise(backlog.take(of: clientID, includesOpen: false), epoch: nil)
         } else if entry.recorded == nil, let last = entry.events.last {
             side.requests.register(clientID, owner: entry.owner, connectedAt: last.connection.connectedAt)

@@ -73,8 +73,8 @@ struct EventDispatcher {
                 shard.counters.storageLost.add(1)
             }
         case .revoked(let epoch, let client): holder.revoked(epoch: epoch, client: client)
-        case .wanted(let epoch, let client, let asker, let isCleanStart):
-            holder.wanted(epoch: epoch, client: client, by: asker, isCleanStart: isCleanStart)
+        case .wanted(let epoch, let client, let asker, let isCleanStart, let isAccepted):
+            holder.wanted(epoch: epoch, client: client, by: asker, isCleanStart: isCleanStart, isAccepted: isAccepted)
         case .refused(let client, let refusal, let epoch, let isHolderUp):
             side.requests.refused(
                 String(decoding: client, as: UTF8.self), refusal, epoch: epoch, isHolderUp: isHolderUp)
@@ -100,7 +100,7 @@ struct EventDispatcher {
             shard.groups.redispatch(message, to: group?.withoutStored)
         case .discarded(let count, let reason): shard.counters.countDropped(Self.reason(reason), Int(count))
         case .welcomed:
-            holder.unverified.runIfVerified()
+            holder.welcomed()
             side.requests.askAgain()
         case .fenced:
             holder.fenced()

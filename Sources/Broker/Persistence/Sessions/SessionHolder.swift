@@ -9,6 +9,8 @@ import Sessions
 final class SessionHolder: SessionRecording, SessionOwnership {
     /// Milliseconds in which the nodes' facts show whether any of them still reaches a fenced node.
     private static let linkReportDelay: Int64 = 2000
+    /// Milliseconds in which the nodes tell a new leader of the clients that they have accepted without one.
+    private static let registrationTime: Int64 = 2000
 
     let unverified: UnverifiedTasks
 
@@ -24,6 +26,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private var postponed: Set<UInt64> = []
     /// Some sessions were opened without the log.
     private var hasUnregistered = false
+    /// Monotonic milliseconds until which other nodes may be registering such sessions.
+    private var registrationEnd: Int64 = 0
 
     init(
         _ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay, presence: PresenceOrder
@@ -164,6 +168,12 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         save(session)
     }
 
+    /// A leader has begun to serve the node.
+    func welcomed() {
+        if logs.hasPeers { registrationEnd = context.now + Self.registrationTime }
+        unverified.runIfVerified()
+    }
+
     /// Tells the log of the clients that were accepted while it was unavailable, or while the node had no peers.
     func registerSessions() {
         guard hasUnregistered, writer.client.state.isSuperset(of: [.served, .hasPeers]) else { return }
@@ -199,7 +209,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         case .new(let session): restore(session, epoch: epoch, image, record)
         case .here(let session) where shard.sessions.isSettled(session):
             granted(epoch: epoch, image, record, beside: session)
-        case .elsewhere(_, let owner):
+        case .elsewhere(_, let owner), .departed(from: let owner):
             shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.granted(epoch: epoch, image) }
         case .here, .missing:
             postponed.insert(epoch)
@@ -254,6 +264,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             if record.connection != nil, logs.hasPeers { session.inheritedAt = context.now }
             presence.reportLost(record, of: session.clientID, epoch: epoch)
             if record.connection != nil || session.leftAt == 0 || image.status.shard != context.index { save(session) }
+            if session.hasUnretainedWill { session.deadlinesWaitUntil = registrationEnd }
             shard.sessions.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
         } else if image.status.isPersistent || !requests.isWaiting(session.clientID) {
             shard.sessions.terminate(session, reason: .sessionEnded)
@@ -293,10 +304,12 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     // MARK: Losses
 
     /// Another node has a connection of the client. The leader repeats this until the session is handed over.
-    func wanted(epoch: UInt64, client: Bytes, by holder: Holder, isCleanStart: Bool) {
+    /// - Parameter isAccepted: that connection has been served for a while, so a will would follow its messages. [!MQTT-3.1.2-8]
+    func wanted(epoch: UInt64, client: Bytes, by holder: Holder, isCleanStart: Bool, isAccepted: Bool) {
         guard let session = sessions[epoch], shard.sessions.isSettled(session) else { return }
         // The other connection may be the earlier one, which the log cannot tell yet.
         guard HeldSession.of(session)?.isRegistering != true else { return }
+        if isAccepted, session.hasUnretainedWill { session.will = nil }
         shard.sessions.closeForTakeover(session, isDiscarded: isCleanStart)
         if isCleanStart { shard.sessions.terminate(session, reason: .cleanStart) }
         guard !session.isTerminated else {

@@ -147,7 +147,9 @@ final class NodeUpdates: SessionObserver {
             guard refusal == .busy, attach.epoch == session.epoch else { return }
             let asker = Holder(run: run, shard: attach.shard)
             holder?.add(
-                .wanted(epoch: session.epoch, client: client, by: asker, isCleanStart: attach.isCleanStart),
+                .wanted(
+                    epoch: session.epoch, client: client, by: asker, isCleanStart: attach.isCleanStart,
+                    isAccepted: attach.connectedAt != .max),
                 for: session.status.shard)
         }
     }

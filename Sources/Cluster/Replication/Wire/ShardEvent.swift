@@ -8,7 +8,8 @@ package enum ShardEvent {
     /// The epoch has ended. `client` is empty unless another connection is known to have taken the session.
     case revoked(epoch: UInt64, client: Bytes)
     /// Another node asks for the session.
-    case wanted(epoch: UInt64, client: Bytes, by: Holder, isCleanStart: Bool)
+    /// - isAccepted: that node has accepted the client without the log, which implies Clean Start.
+    case wanted(epoch: UInt64, client: Bytes, by: Holder, isCleanStart: Bool, isAccepted: Bool)
     /// - isHolderUp: for ``Attach/Refusal/busy``, whether the holder can be asked.
     case refused(client: Bytes, Attach.Refusal, epoch: UInt64, isHolderUp: Bool)
     /// The stored bytes of the message that the following events are about.
@@ -61,11 +62,12 @@ package enum ShardEvent {
         case .revoked(let epoch, let client):
             begin(3, epoch)
             buffer.append(counted: client)
-        case .wanted(let epoch, let client, let holder, let isCleanStart):
+        case .wanted(let epoch, let client, let holder, let isCleanStart, let isAccepted):
             begin(4, epoch)
             buffer.append(counted: client)
             holder.append(to: buffer)
-            buffer.append(flag: isCleanStart)
+            // Version 0.4 reads this byte as a flag.
+            buffer.append(isAccepted ? 2 : isCleanStart ? 1 : 0 as UInt8)
         case .refused(let client, let refusal, let epoch, let isHolderUp):
             begin(5, bytes: client)
             buffer.append(refusal.rawValue)
@@ -127,8 +129,8 @@ package enum ShardEvent {
         case 2: self = .grantedDelayed(input.counted())
         case 3: self = .revoked(epoch: input.integer(), client: input.counted())
         case 4:
-            self = .wanted(
-                epoch: input.integer(), client: input.counted(), by: Holder(&input), isCleanStart: input.flag())
+            let (epoch, client, holder, kind) = (input.integer(UInt64.self), input.counted(), Holder(&input), input.byte())
+            self = .wanted(epoch: epoch, client: client, by: holder, isCleanStart: kind != 0, isAccepted: kind == 2)
         case 5:
             self = .refused(
                 client: input.counted(), Attach.Refusal(rawValue: input.byte()) ?? .busy, epoch: input.integer(),
