@@ -129,7 +129,9 @@ package enum ShardEvent {
         case 2: self = .grantedDelayed(input.counted())
         case 3: self = .revoked(epoch: input.integer(), client: input.counted())
         case 4:
-            let (epoch, client, holder, kind) = (input.integer(UInt64.self), input.counted(), Holder(&input), input.byte())
+            let (epoch, client, holder, kind) = (
+                input.integer(UInt64.self), input.counted(), Holder(&input), input.byte()
+            )
             self = .wanted(epoch: epoch, client: client, by: holder, isCleanStart: kind != 0, isAccepted: kind == 2)
         case 5:
             self = .refused(
