@@ -58,8 +58,6 @@ final class MeshCore: @unchecked Sendable {
     private(set) var hasStarted = false
     var isStopped = false
     var lastTick = NIODeadline.distantPast
-    /// A handshake has timed out, so the network or a node may be slow until then.
-    var slowUntil = NIODeadline.distantPast
     private var loggedAt: [String: NIODeadline] = [:]
 
     init(_ options: MeshOptions, sockets: any MeshSockets, runtime: any Runtime, logger: Logger) {

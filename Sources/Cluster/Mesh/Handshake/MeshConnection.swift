@@ -82,14 +82,12 @@ final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
     func connected(_ socket: any MeshSocket) {
         self.socket = socket
         var limit = core.options.handshakeMilliseconds
-        // A first attempt leaves time for another one before the peer is declared down. A guest makes only one.
-        if let request, request.hello.intent != .guest, core.loop.now >= core.slowUntil {
+        // An attempt to resume a link leaves time for another one before the peer is declared down.
+        if let request, request.hello.intent == .link, request.expected.flatMap({ core.peers[$0] })?.isUp == true {
             limit = min(limit, max(1000, core.options.failureMilliseconds / 2))
         }
         timeout = core.loop.scheduleTask(in: .milliseconds(Int64(limit))) { [weak self] in
-            guard let self else { return }
-            if isDialer { core.slowUntil = core.loop.now + .seconds(30) }
-            fail(nil, "the handshake timed out", counts: \.timedOut)
+            self?.fail(nil, "the handshake timed out", counts: \.timedOut)
         }
         if !isDialer { core.opened(self) }
     }
