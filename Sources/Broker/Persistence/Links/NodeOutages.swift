@@ -142,8 +142,12 @@ final class NodeOutages {
         for slot in Slots(nodes & ~overflowed) { dropOldest(of: slot) { $0.stamp.sentAt < limit } }
     }
 
-    /// Reduces all messages to their topics.
-    func dropMessages(for slot: Int) { dropOldest(of: slot) { _ in true } }
+    /// Reduces all messages to their topics, because they were held for the node's previous process.
+    /// - Parameter wall: when that one was declared down. The new one may have had subscribers before any topic was recorded.
+    func noteRestart(of slot: Int, lostAt wall: Int64) {
+        dropOldest(of: slot) { _ in true }
+        outage(of: slot).missed.add(Bytes(start: nil, count: 0), for: .subscribers, at: wall)
+    }
 
     private func dropOldest(of slot: Int, while isDue: (Batch) -> Bool) {
         while let outage = outages[slot], let batch = outage.batches.first, isDue(batch) {

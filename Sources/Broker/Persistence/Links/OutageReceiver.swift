@@ -102,7 +102,10 @@ struct OutageReceiver {
 
     private func disconnectSubscribers(of missed: [MissedTopics.Entry], lead: Int64) {
         for entry in missed {
-            guard !entry.topic.isEmpty else { return disconnectAll(createdBy: entry.lastAt &+ lead) }
+            guard !entry.topic.isEmpty else {
+                disconnectAll(createdBy: entry.lastAt &+ lead)
+                continue
+            }
             let route = entry.topic.withUnsafeBytes { shard.routes.route(for: $0).takeUnretainedValue() }
             let sessions =
                 entry.receivers == .subscribers

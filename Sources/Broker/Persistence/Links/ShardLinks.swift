@@ -46,6 +46,8 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     private var suspended: UInt64 = 0
     /// By slot, of the node that was up last.
     private var incarnations = [UInt64?](repeating: nil, count: 64)
+    /// By slot, when a node that may return was declared down, in milliseconds since 1970.
+    private var lostAt: [Int: Int64] = [:]
     /// The nodes that lack acknowledged messages, as the other nodes have been told.
     private var lagging: UInt64 = 0
     /// The next acknowledgement of any node wakes the shard.
@@ -309,7 +311,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         incarnations[slot] = peer.incarnation
         resumable = peer.featureLevel >= ClusterFeatures.outages ? resumable | bit : resumable & ~bit
         suspended = endsOutage ? suspended | bit : suspended & ~bit
-        if !isReturning { outages.dropMessages(for: slot) }
+        if let wall = lostAt.removeValue(forKey: slot), !isReturning { outages.noteRestart(of: slot, lostAt: wall) }
         if !endsOutage { outages.giveUp(slot) }
         if lagging != 0 { announceLagging() }
     }
@@ -325,7 +327,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         replays.removeAll { $0.slot == slot }
         confirmations.remove(slot)
         for batch in unacknowledged { withExtendedLifetime(batch) { outages.hold(batch.bytes, for: slot) } }
-        if !mayReturn { outages.giveUp(slot) }
+        if mayReturn { lostAt[slot] = context.wall } else { outages.giveUp(slot) }
     }
 
     /// Sends a node what it has missed. The router has its routes again.
