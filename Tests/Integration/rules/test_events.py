@@ -395,3 +395,32 @@ rules:
     expected = [b"client.connected", b"client.disconnected"] * 199 + [b"client.connected"]
     for watcher in watchers:
         assert [message.payload for message in watcher.receive(len(expected))] == expected
+
+
+def test_republished_events_stay_in_order_when_many_clients_close_and_return_at_once(sluice, client) -> None:
+    """One shard ends the connections in one tick, while another accepts the next ones."""
+    rule = """
+version: 1
+rules:
+  status:
+    sql: SELECT clientid, event FROM "$events/client_connected", "$events/client_disconnected" WHERE username = 'device'
+    actions: [{republish: {topic: "status/${clientid}", payload: "${event}", retain: true}}]
+"""
+    broker = sluice({"node": {"shards": 2}}, rules={"r.yaml": rule})
+    watchers = [client(broker) for _ in range(2)]
+    for watcher in watchers:
+        watcher.subscribe("status/+")
+    count, rounds, devices = 51, 6, []
+    for _ in range(rounds):
+        previous, devices = devices, [client(broker, f"d{number}", connect=False) for number in range(count)]
+        for device in previous:
+            device.close()
+        for device in devices:
+            device.send(device.connect_packet(username="device"))
+        for device in devices:
+            device.finish_connect()
+    expected = [b"client.connected", b"client.disconnected"] * (rounds - 1) + [b"client.connected"]
+    for watcher in watchers:
+        messages = watcher.receive(count * len(expected))
+        for number in range(count):
+            assert [message.payload for message in messages if message.topic == f"status/d{number}"] == expected
