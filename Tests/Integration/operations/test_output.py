@@ -63,7 +63,8 @@ def test_joins_and_leaves_are_logged_and_only_a_failure_is_a_node_down(cluster):
     nodes = first, second, leaver = cores(cluster, "n1", "n2", "n3")
     for node in (first, second):
         node.wait_for_output(rf"peer.name={name(leaver)} .*A node joined the cluster")
-    assert not [line for node in nodes for line in re.findall(r".* error sluice: .*|.* warning .* was refused.*", node.output)]
+    complaints = re.compile(r".* error sluice: .*|.* warning .* was refused.*")
+    assert not [line for node in nodes for line in complaints.findall(node.output)]
     leaver_name = name(leaver)
     leaver.ask("cluster leave", timeout=60)
     for node in (first, second):
