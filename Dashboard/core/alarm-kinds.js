@@ -34,6 +34,8 @@ export const KINDS = [
   ["rules_not_loaded", "warning", "", "Rule files were refused"],
   ["archive_maintenance", "warning", "archive", "Archive files cannot be maintained"],
   ["session_log_lagging", "warning", "", "A core's session store is lagging"],
+  ["node_paused", "warning", "", "A node keeps being paused"],
+  ["disk_slow", "warning", "", "A core's disk is slow"],
   ["settings_not_in_force", "warning", "", "A node has not applied the settings"],
   ["dead_letters_dropped", "warning", "", "Dead letters were dropped"],
   ["rows_lost", "warning", "action", "Rows were not delivered"],
