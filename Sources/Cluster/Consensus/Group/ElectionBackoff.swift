@@ -17,6 +17,8 @@ struct ElectionBackoff {
     private var rounds = 0
     /// From 100 to 199, so that members that have split the votes do not do so again.
     private var percent: Int64 = 100
+    /// Whether a candidate with a lower id stands in this term; nil if no other one is known to.
+    private var yieldsToRival: Bool?
     /// From the ballot until it was synced, and until this member led. Each grows until then.
     private var sync = (duration: Int64(0), isOver: true)
     private var campaign = (duration: Int64(0), isOver: true)
@@ -33,6 +35,7 @@ struct ElectionBackoff {
     var delay: Int64 {
         guard rounds > 0 else { return 0 }
         let backoff = (timeout << min(rounds - 1, 4)) - timeout
+        let percent = yieldsToRival.map { $0 ? 200 : 100 } ?? percent
         return min(backoff + 2 * sync.duration, Self.maxDelay * timeout) * percent / 100
     }
 
@@ -42,6 +45,9 @@ struct ElectionBackoff {
 
     mutating func heardLeader(term: UInt64) { ledTerm = max(ledTerm, term) }
 
+    /// Another member asks for votes in this member's term. Chance alone parts two slow candidates only every other time.
+    mutating func heardRival(hasLowerID: Bool) { yieldsToRival = hasLowerID || yieldsToRival == true }
+
     /// Call it after the member has changed, and before the results are read.
     mutating func update(_ member: RaftMember) {
         let now = member.core.now
@@ -49,6 +55,7 @@ struct ElectionBackoff {
             if member.term > ballot.term { rounds += 1 }
             ballot = member.core.ballot
             ballotAt = now
+            yieldsToRival = nil
             percent = 100 + Int64(runtime.random() % 100)
             sync.isOver = false
             campaign.isOver = false

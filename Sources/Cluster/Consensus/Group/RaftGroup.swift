@@ -122,6 +122,8 @@ final class RaftGroup: @unchecked Sendable {
         case .append(let append):
             catchUp.heard(append, term: term)
             backoff.heardLeader(term: term)
+        case .vote(let request) where !request.isPreVote && term == member.term && member.core.state == .candidate:
+            backoff.heardRival(hasLowerID: envelope.id < configuration.id)
         case .appendResult(let answer):
             if lostEntries.hasLostEntries(envelope.id, answer: answer, term: term, member.core) { readmit(envelope.id) }
         default: break
