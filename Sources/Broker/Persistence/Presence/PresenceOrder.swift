@@ -20,6 +20,8 @@ final class PresenceOrder: PresenceOrdering {
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
+    /// The node has accepted clients, so it has its rules and its persistent subscribers.
+    private var hasStarted = false
 
     init(_ logs: ShardLogs) {
         self.logs = logs
@@ -33,9 +35,10 @@ final class PresenceOrder: PresenceOrdering {
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
     private var canRaise: Bool {
         let state = logs.state
-        return !state.contains(.hasPeers)
-            || state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
-                && !shard.rules.events.isMovingPresenceRows
+        hasStarted = hasStarted || logs.node.acceptsClients
+        guard state.contains(.hasPeers) else { return hasStarted }
+        return state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
+            && !shard.rules.events.isMovingPresenceRows
     }
 
     private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || !logs.hasPeers) }
@@ -49,7 +52,6 @@ final class PresenceOrder: PresenceOrdering {
     func commitsWithRecord(of session: Session) -> Bool { session.registration != nil && logs.hasPeers }
 
     func report(_ event: PresenceEvent, of session: Session) {
-        journal.update(hasListeners: reporter.hasListeners)
         guard !session.isAbandoned else {
             journal.record(event)
             return backlog.removeStart(of: event.clientID)
@@ -112,6 +114,7 @@ final class PresenceOrder: PresenceOrdering {
     private func raise(_ events: [PresenceEvent], epoch: UInt64?) {
         let rules = shard.rules
         guard logs.hasPeers else {
+            journal.update(hasListeners: reporter.hasListeners)
             for event in events {
                 if event.start != nil { journal.record(event) }
                 reporter.raise(event, epoch: nil)
@@ -156,10 +159,9 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
-        // The rules and the persistent subscribers are there by then.
         guard logs.hasPeers || logs.node.acceptsClients else { return }
         journal.update(hasListeners: reporter.hasListeners)
-        guard !backlog.isEmpty || !endings.isEmpty, canRaise else { return }
+        guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
         shard.rules.handOver()
         guard due.isEmpty else { return }
@@ -189,7 +191,8 @@ final class PresenceOrder: PresenceOrdering {
             guard logs.node.registry.beginDeparture(of: clientID, from: shard.index) else { return }
             raise(backlog.take(of: clientID, includesOpen: false), epoch: nil)
         } else if entry.recorded == nil, let last = entry.events.last {
-            side.requests.register(clientID, owner: entry.owner, connectedAt: last.connection.connectedAt)
+            side.requests.register(
+                clientID, owner: entry.owner, connectedAt: last.connection.connectedAt, hasEnded: true)
         }
     }
 }

@@ -80,10 +80,11 @@ final class SessionRequests: SessionGranting {
     }
 
     /// Asks for the session of a client that was accepted without the log. It loses to a later connection elsewhere.
-    func register(_ clientID: String, owner: String?, connectedAt: Int64) {
+    /// - Parameter hasEnded: the connection needs the session only for its events, so it closes and discards nothing.
+    func register(_ clientID: String, owner: String?, connectedAt: Int64, hasEnded: Bool = false) {
         var attach = Attach(
             client: Array(clientID.utf8), owner: owner.map { Array($0.utf8) }, shard: UInt8(context.index))
-        (attach.isCleanStart, attach.connectedAt) = (true, connectedAt)
+        (attach.isCleanStart, attach.isAbandoned, attach.connectedAt) = (!hasEnded, hasEnded, connectedAt)
         let key = ByteString(clientID)
         guard requests[key] == nil else { return }
         let request = Request(attach, now: context.now)
@@ -122,6 +123,9 @@ final class SessionRequests: SessionGranting {
             advance(request, key)
         // It answers the registration of an earlier connection.
         case .stale where request.attach.connectedAt == .max && !request.attach.isAbandoned: break
+        // The open connection may be a dead node's, so the events keep waiting.
+        case .stale where request.attach.connectedAt != .max && request.attach.isAbandoned && !isHolderUp:
+            resume(clientID)
         case .otherUser, .stale:
             guard request.attach.connectedAt == .max else {
                 closeUnregistered(clientID, refusal, connectedThrough: request.attach.connectedAt)

@@ -8,7 +8,7 @@ package enum ShardEvent {
     /// The epoch has ended. `client` is empty unless another connection is known to have taken the session.
     case revoked(epoch: UInt64, client: Bytes)
     /// Another node asks for the session.
-    /// - isAccepted: that node has accepted the client without the log, which implies Clean Start.
+    /// - isAccepted: that node has accepted the client without the log. Only with Clean Start.
     case wanted(epoch: UInt64, client: Bytes, by: Holder, isCleanStart: Bool, isAccepted: Bool)
     /// - isHolderUp: for ``Attach/Refusal/busy``, whether the holder can be asked.
     case refused(client: Bytes, Attach.Refusal, epoch: UInt64, isHolderUp: Bool)
@@ -67,7 +67,7 @@ package enum ShardEvent {
             buffer.append(counted: client)
             holder.append(to: buffer)
             // Version 0.4 reads this byte as a flag.
-            buffer.append(isAccepted ? 2 : isCleanStart ? 1 : 0 as UInt8)
+            buffer.append(!isCleanStart ? 0 : isAccepted ? 2 : 1 as UInt8)
         case .refused(let client, let refusal, let epoch, let isHolderUp):
             begin(5, bytes: client)
             buffer.append(refusal.rawValue)
