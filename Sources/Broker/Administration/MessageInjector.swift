@@ -151,9 +151,10 @@ package struct MessageInjector: Sendable {
                 bytes = 0
             }
             let isAwaited = effects.contains(.queued) || batch.prefix(outcomes.count).contains { $0.draft.qos > 0 }
+            let round = shard.context.forwardedRound.take()
             guard let commits = shard.commits, isAwaited else { return finish(outcomes) }
             commits.whenCommitted(effects) { [outcomes] isStored in
-                finish(isStored ? outcomes : outcomes.map { _ in notStored })
+                shard.whenForwarded(round) { finish(isStored ? outcomes : outcomes.map { _ in notStored }) }
             }
         }
     }

@@ -18,6 +18,8 @@ final class OutputQueue {
     private var firstAwaitedAddition = UInt64.max
     /// In the order of the rounds.
     private var forwarding: Deque<(round: UInt64, writer: PacketWriter)> = []
+    /// The answers to publishers without a connection, which wait in the same way.
+    private var answers: Deque<(round: UInt64, send: () -> Void)> = []
 
     init(holder: (any OutputHolder)?) { self.holder = holder }
 
@@ -44,9 +46,11 @@ final class OutputQueue {
     }
 
     @inline(__always)
-    var awaitsNodes: Bool { !forwarding.isEmpty }
+    var awaitsNodes: Bool { !forwarding.isEmpty || !answers.isEmpty }
 
     func add(forwarding writer: PacketWriter, round: UInt64) { forwarding.append((round, writer)) }
+
+    func add(round: UInt64, answer: @escaping () -> Void) { answers.append((round, answer)) }
 
     /// - Parameter confirmed: the last round of batches that the other nodes have.
     func releaseForwarded(through confirmed: UInt64) {
@@ -54,6 +58,7 @@ final class OutputQueue {
             forwarding.removeFirst()
             first.writer.releaseForwarded(through: confirmed)
         }
+        while answers.first?.round ?? .max <= confirmed { answers.removeFirst().send() }
     }
 
     /// Flushes every writer, including those that get output meanwhile.
@@ -81,5 +86,6 @@ final class OutputQueue {
         stalled = []
         unrouted = []
         forwarding = []
+        answers = []
     }
 }

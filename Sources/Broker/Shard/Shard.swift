@@ -312,6 +312,12 @@ final class Shard: @unchecked Sendable {
         rules.timerTick(now: context.now)
     }
 
+    /// Runs `answer` when the other nodes have the messages of a ``ShardContext/forwardedRound``.
+    func whenForwarded(_ round: UInt64?, answer: @escaping () -> Void) {
+        guard let round, let forwarding, round > forwarding.confirmedRound() else { return answer() }
+        output.add(round: round, answer: answer)
+    }
+
     /// Sends what the tick has gathered: one commit, one batch per shard and node, one write per connection, one hand-over
     /// per sink. It repeats while wills and rules produce more.
     func endTick() {
