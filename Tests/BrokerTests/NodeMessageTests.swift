@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    @Test func `a node that is cut off is no subscriber any more, and is one again when it is back`() throws {
+    @Test func `a node that is cut off gets its subscribers' messages when it is back`() throws {
         try withCluster(2) { cluster in
             let subscriber = try cluster.client(1, "subscriber")
             subscriber.subscribe("t/#", qos: .atLeastOnce)
@@ -85,13 +85,11 @@ import Testing
             try pump(all, "both are in") { subscriber.subacks == 1 && publisher.connack != nil }
             try awaitRoutes(cluster, probe: "t/1", [publisher], [subscriber])
             cluster.isolate(1)
-            publisher.publish("t/2", "lost", qos: .atLeastOnce)
+            publisher.publish("t/2", "held", qos: .atLeastOnce)
             try pump(all, "the publisher is answered") { publisher.unacknowledged.isEmpty }
-            #expect(publisher.lastAcknowledgement == .noMatchingSubscribers)
+            #expect(publisher.lastAcknowledgement == .success)
             cluster.network.connectAll()
-            subscriber.state.messages = []
-            try awaitRoutes(cluster, probe: "t/3", [publisher], [subscriber])
-            #expect(!subscriber.state.messages.contains { $0.payload == "lost" })
+            try pump(all, "the message arrives") { subscriber.state.messages.contains { $0.payload == "held" } }
         }
     }
 

@@ -55,7 +55,7 @@ extension NodeLinks {
             if outages[slot] == nil { router.setReach(.missing, of: slot) }
             outages[slot, default: Outage()].graceEnd = services.runtime.now + Self.linkGrace
         }
-        for slot in Slots(previous & ~slots) where peers[slot] == nil && outages[slot]?.incarnation == nil {
+        for slot in Slots(previous & ~slots) where peers[slot] == nil {
             outages[slot] = nil
             router.setReach(.down, of: slot)
             for shard in shards { shard.execute { $0.nodeDown(slot, unacknowledged: [], mayReturn: false) } }
