@@ -101,7 +101,7 @@ class SimulatedClient {
     /// Milliseconds of the wall clock at which it last had a working connection; nil before the first.
     private var onlineAt: Int64?
     private var awaitsConnack = false
-    /// When it last closed a connection whose CONNECT had no answer.
+    /// When it last closed a connection whose CONNECT had no answer, or was refused after a wait for its session.
     private var abandonedAt: Int64?
     /// A CONNECT got no answer after the session's expiry. It may have created an empty session, which the next CONNACK would call present.
     private var needsCleanStart = false
@@ -253,6 +253,7 @@ class SimulatedClient {
         awaitsConnack = false
         guard connack.reason == .success else {
             world.trace(id, "is refused by \(name): \(connack.reason)")
+            if let link, world.now - link.openedAt > Self.idleInterval { abandonedAt = world.now }
             return refused(connack.reason)
         }
         world.trace(id, "is connected to \(name)")
