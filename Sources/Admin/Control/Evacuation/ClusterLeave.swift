@@ -44,6 +44,7 @@ struct ClusterLeave {
             queues.beginHandOver()
             defer { queues.endHandOver() }
             notes = prepare(wasDiscovering: wasDiscovering)
+            if isMember, !keepsClients, cluster.reachesOtherCore { evacuation.disconnectClients() }
             if isMember {
                 hasCopiedArchives = try handOver()
             } else if !discards {

@@ -30,6 +30,14 @@ extension Evacuation {
         return (status.clients, nil)
     }
 
+    /// Refuses new clients and disconnects the others, also if no node accepts them. After its removal, the node could not
+    /// report the end of a connection, and the cluster would report `node_down`. [ADR-0067]
+    func disconnectClients() {
+        let redirection = node.redirection ?? Redirection(to: nil)
+        node.redirection = redirection
+        node.redirectClients(atMost: .max, redirection)
+    }
+
     package struct Rebalance: Sendable {
         package var plan: RebalancePlan
         package var clients: [String: UInt64]
