@@ -17,7 +17,7 @@ struct ElectionBackoff {
     private var rounds = 0
     /// From 100 to 199, so that members that have split the votes do not do so again.
     private var percent: Int64 = 100
-    /// Whether a candidate with a lower id stands in this term; nil if no other one is known to.
+    /// Whether a better candidate stands in this term; nil if no other one is known to.
     private var yieldsToRival: Bool?
     /// From the ballot until it was synced, and until this member led. Each grows until then.
     private var sync = (duration: Int64(0), isOver: true)
@@ -46,7 +46,7 @@ struct ElectionBackoff {
     mutating func heardLeader(term: UInt64) { ledTerm = max(ledTerm, term) }
 
     /// Another member asks for votes in this member's term. Chance alone parts two slow candidates only every other time.
-    mutating func heardRival(hasLowerID: Bool) { yieldsToRival = hasLowerID || yieldsToRival == true }
+    mutating func heardRival(isBetter: Bool) { yieldsToRival = isBetter || yieldsToRival == true }
 
     /// Call it after the member has changed, and before the results are read.
     mutating func update(_ member: RaftMember) {

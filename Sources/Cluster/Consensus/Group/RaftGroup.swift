@@ -123,7 +123,8 @@ final class RaftGroup: @unchecked Sendable {
             catchUp.heard(append, term: term)
             backoff.heardLeader(term: term)
         case .vote(let request) where !request.isPreVote && term == member.term && member.core.state == .candidate:
-            backoff.heardRival(hasLowerID: envelope.id < configuration.id)
+            let own = (member.log.lastTerm, member.log.lastIndex, configuration.id)
+            backoff.heardRival(isBetter: (request.lastTerm, request.lastIndex, envelope.id) > own)
         case .appendResult(let answer):
             if lostEntries.hasLostEntries(envelope.id, answer: answer, term: term, member.core) { readmit(envelope.id) }
         default: break
