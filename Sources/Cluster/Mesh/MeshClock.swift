@@ -51,8 +51,8 @@ final class MeshClock {
         guard abs(step) > ClockSelection.tolerance else { return }
         core.logger.notice(
             "The cluster time was set from the members' clocks.", metadata: ["clock.seconds": "\(step / 1_000_000)"])
-        // Until they hear of it, the others have another time.
-        for link in links {
+        // Until they hear of it, the others have another time. Those of a cluster that it has left may still trust it.
+        for link in links where core.members[link.hello.name] != nil {
             link.reportClock()
             link.pump()
         }
