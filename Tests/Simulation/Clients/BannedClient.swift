@@ -65,7 +65,9 @@ final class BannedClient: SimulatedClient {
 
     /// Nil until the node has had the time to follow the last command.
     private func expectedBan(on node: SimulatedNode) -> Bool? {
-        let since = world.now - (world.isCalm(since: world.now - 3000) ? 2000 : Streaks.tolerance)
+        // An election that has failed on slow disks is repeated up to 12 s later.
+        let mayElect = world.faults.wasActive([.slowSyncs], during: world.now - 12_000...world.now)
+        let since = world.now - (world.isCalm(since: world.now - 3000) && !mayElect ? 2000 : Streaks.tolerance)
         guard let decision, decision.at <= since, world.readiness.hasServed(since: since),
             world.readiness.isReady(node, since: since)
         else { return nil }

@@ -186,7 +186,7 @@ class SimulatedClient {
             return hasLostNode ? lostNode() : ()
         }
         if isConnected {
-            if link.node.isRunning { onlineAt = world.runtime.read().wall }
+            if link.node.isRunning, !link.node.isBusy { onlineAt = world.runtime.read().wall }
             link.transport.isBlocked = !isReading
             if world.now >= nextAction { nextAction = world.now + act() }
         }

@@ -53,6 +53,11 @@ final class DiskFaults {
         var random = SplitMix64(seed: world.draw(0 ... .max))
         node.disk.losePower(using: &random)
         world.trace(node.name, "loses its unsynced writes")
+        if node.isMember, world.nodes.count(where: \.isMember) == 1 {
+            let wasStalled = world.faults.wasActive(
+                [.slowDisk, .stalledDisk, .stalledStorage], during: world.now - Self.maxCrashDelay...world.now)
+            world.presence.forgetEvents(since: world.now - (wasStalled ? 20_000 : Self.maxCrashDelay + 10))
+        }
     }
 
     /// A node reads most of its files only when it starts, so it is often restarted.

@@ -203,5 +203,8 @@ final class Operator {
     private func hasFailed(_ node: SimulatedNode) -> Bool {
         node.startFailure != nil || node.process?.readiness?.needsRestart == true
             || console.status(on: node)?.entry(of: node)?.state == "failed"
+            // Damage to the address that it joins through leaves it trying forever.
+            || node.disk.hasDamage && node.role == .replicant && node.isMember && !node.claimsReadiness
+                && world.isCalm(since: world.now - 20_000)
     }
 }

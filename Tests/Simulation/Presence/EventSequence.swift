@@ -4,17 +4,24 @@ struct EventSequence {
         var starts = 0
         var ends = 0
         let connectedAt: Int?
+        /// When its last event arrived.
+        var heardAt: Int64 = 0
+        /// A lone node has lost power before it had synced that event.
+        var isForgotten = false
     }
 
     let device: TrackedDevice
     /// For reports.
     let receiver: String
+    /// Its events come from several nodes, so the end of a connection may be overtaken.
+    private let hasManySenders: Bool
     private var events: [ConnectionEvent] = []
     private var connections: [Int: Connection] = [:]
     /// The number of the connection that the events show as open.
     private var open: Int?
 
-    init(of device: TrackedDevice, at receiver: String) {
+    init(of device: TrackedDevice, at receiver: String, hasManySenders: Bool = false) {
+        self.hasManySenders = hasManySenders
         self.device = device
         self.receiver = receiver
     }
@@ -23,10 +30,17 @@ struct EventSequence {
 
     mutating func append(_ event: ConnectionEvent) {
         events.append(event)
-        guard let number = event.username.flatMap({ Int($0) }), number <= device.connectionCount else {
+        guard var number = event.username.flatMap({ Int($0) }), number <= device.connectionCount else {
             return report(.presenceWrong, "an event of no connection")
         }
+        // It has the user name of the session's record, which may be ahead of the events.
+        if event.reason == "node_down", connections[number] == nil, let open,
+            connections[open]?.connectedAt == event.connectedAt
+        {
+            number = open
+        }
         var connection = connections[number] ?? Connection(connectedAt: event.connectedAt)
+        connection.heardAt = world.now
         if event.reason == nil { connection.starts += 1 } else { connection.ends += 1 }
         connections[number] = connection
         if event.connectedAt == nil || event.connectedAt != connection.connectedAt {
@@ -36,16 +50,26 @@ struct EventSequence {
             report(.takeoverUntrue, "a takeover without another connection")
         }
         // A node may read a CONNECT that the device has abandoned after a later one.
-        if let open, number < open, device.accepted.contains(number) {
+        if let open, number < open, device.accepted.contains(number), !connection.isForgotten,
+            !hasManySenders || device.isConnected && open == device.connectionCount
+        {
             report(.presenceOrder, "an event of connection \(number) during connection \(open)")
         }
         open = event.reason == nil ? number : nil
     }
 
+    /// A lone node has lost power, and its disk has synced nothing since that time. [ADR-0067]
+    mutating func forget(since time: Int64) {
+        for (number, connection) in connections where connection.heardAt >= time {
+            connections[number]?.isForgotten = true
+        }
+    }
+
     /// Whether the last event says what the device does at present.
     var isTrue: Bool {
         guard let last = events.last, last.reason == nil else { return !device.isConnected }
-        return device.isConnected && last.username == device.username
+        guard device.isConnected else { return open.flatMap { connections[$0]?.isForgotten } == true }
+        return last.username == device.username
     }
 
     /// The first connection that is over, and has had fewer ends than starts, or no event although it was served.
@@ -53,7 +77,7 @@ struct EventSequence {
         (0...device.connectionCount).first { number in
             guard number < device.connectionCount || !device.isConnected else { return false }
             guard let heard = connections[number] else { return device.served.contains(number) }
-            return heard.ends < heard.starts
+            return heard.ends < heard.starts && !heard.isForgotten
         }
     }
 
@@ -62,7 +86,8 @@ struct EventSequence {
         if !isTrue { report(.presenceWrong, "a false last event") }
         if let number = connectionWithoutEnd { report(.presenceEndMissing, "no end of connection \(number)") }
         // A connection that outlasts its `node_down` starts again.
-        if let number = connections.filter({ $0.value.ends > max(1, $0.value.starts) }).keys.min() {
+        let repeated = connections.filter { $0.value.ends > max(1, $0.value.starts) && !$0.value.isForgotten }
+        if let number = repeated.keys.min() {
             report(.presenceEndRepeated, "a second end of connection \(number)")
         }
     }

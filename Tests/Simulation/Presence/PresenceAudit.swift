@@ -32,6 +32,9 @@ final class PresenceAudit {
         }
     }
 
+    /// See ``EventSequence/forget(since:)``.
+    func forgetEvents(since time: Int64) { for index in sequences.indices { sequences[index].forget(since: time) } }
+
     func receive(_ frame: RowFrame) {
         guard deliveries.insert(frame.id.text).inserted else { return }
         guard let event = ConnectionEvent(json: Array(frame.body)), let index = index(of: event.clientID[...]) else {

@@ -37,7 +37,7 @@ final class SystemSubscriber: SimulatedClient {
                 return world.report(.protocolError, "\(id) got no event on \(message.topic)")
             }
             world.trace(id, "hears \(event.word) of \(device.id)")
-            sequences[device.id, default: EventSequence(of: device, at: id)].append(event)
+            sequences[device.id, default: EventSequence(of: device, at: id, hasManySenders: true)].append(event)
         default: break
         }
     }
