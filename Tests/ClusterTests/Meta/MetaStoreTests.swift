@@ -69,6 +69,19 @@ import Testing
         #expect(!stores[0].precedence.isClaimed)
     }
 
+    @Test(.timeLimit(.minutes(1))) func `A change that waits for a leader does not reach another cluster`() async throws
+    {
+        try stores[0].change(.found(clusterID: 7, name: "own"))
+        stores[0].use(nil)
+        let outcome = await withCheckedContinuation { continuation in
+            stores[0].propose(.configure(key: "a.b", value: "1")) { continuation.resume(returning: $0) }
+            stores[0].machine.reset()
+            stores[0].use(upstream: NodeName("n2@h"))
+        }
+        #expect(throws: MetaFailure.self) { try outcome.get() }
+        #expect(stores[1].state.configuration.isEmpty)
+    }
+
     @Test func `Without a leader a change is refused with the next step`() {
         log.lead(nil)
         #expect {

@@ -204,7 +204,10 @@ final class AccessReplica: @unchecked Sendable {
             defer { isContributing = false }
             guard let store = follower.store, follower.isOldest(in: store.state) else { return }
             do throws(MetaFailure) {
-                for name in missingTables(in: store.state) { try contribute(name, store) }
+                // The node may join another cluster between two tables.
+                for name in missingTables(in: store.state) where follower.isOldest(in: store.state) {
+                    try contribute(name, store)
+                }
                 refusal = nil
                 follower.schedule { self.follower.refresh() }
             } catch {

@@ -108,6 +108,7 @@ package final class MetaStore: Sendable {
         let attempt = Attempt(
             bytes: bytes, deadline: runtime.now + Int64(timeoutMilliseconds ?? changeTimeout), completion: completion)
         attempt.awaitsHere = awaitsHere
+        attempt.clusterID = state.clusterID
         queue.async { self.run(attempt) }
     }
 
@@ -154,6 +155,8 @@ package final class MetaStore: Sendable {
         /// Whether it has been handed to somebody who did not say that it is not in the log.
         var mayBeDone = false
         var awaitsHere = true
+        /// The cluster that it is meant for; 0 if the node did not know one.
+        var clusterID: UInt64 = 0
         var lastReason = ""
         /// How long the leader's answer is waited for; what is sent again counts once.
         var patience: Int { min(MetaStore.firstCallMilliseconds << max(0, unanswered - 1), MetaStore.callMilliseconds) }
@@ -176,6 +179,9 @@ package final class MetaStore: Sendable {
     private func run(_ attempt: Attempt) {
         let ways = ways.withLock { $0 }
         guard !ways.isStopped else { return give(up: attempt, "the node is stopping") }
+        guard attempt.clusterID == 0 || attempt.clusterID == state.clusterID else {
+            return give(up: attempt, "the node has joined or left a cluster meanwhile")
+        }
         if let refusal = ways.refusal, !attempt.mayBeDone { return attempt.completion(.failure(refusal)) }
         guard millisecondsLeft(attempt) > 0 else { return give(up: attempt, attempt.lastReason) }
         let turn = attempt.turn
