@@ -53,7 +53,7 @@ final class ReadinessAudit {
             guard streaks.extend("service \(node.name)", to: world.now) else { return }
             world.report(
                 .readyCannotServe, "\(node.name) is ready and acknowledges nothing, unlike \(witness.target.name)")
-        } else if node.broker?.state == .serving, !node.isBusy, streaks.extend("quorum \(node.name)", to: world.now) {
+        } else if node.broker?.state == .serving, streaks.extend("quorum \(node.name)", to: world.now) {
             checkExplanation(on: node)
         }
     }

@@ -16,12 +16,14 @@ struct FitnessDelegate: FitnessMonitor.Delegate {
 
     func setHasBrokenLinks(_ hasBrokenLinks: Bool) { plane.node.setHasBrokenLinks(hasBrokenLinks) }
 
-    func report(_ delays: Delays) { alarms.update(delays) }
+    func report(_ own: NodeFacts) {
+        plane.node.conditions.setStalled(
+            own.verdict.has(.diskStalled) && (own.verdict.has(.stale) || own.hasStalledShard))
+        if let delays = own.delays { alarms.update(delays) }
+    }
 
     func apply(_ verdicts: [String: FitnessVerdict]) {
-        let own = verdicts[plane.nodeName] ?? FitnessVerdict()
-        plane.node.suspend(own.suspended)
-        plane.node.conditions.setStalled(own.has(.diskStalled) && own.has(.stale))
+        plane.node.suspend(verdicts[plane.nodeName]?.suspended ?? [])
         alarms.update(verdicts)
     }
 }

@@ -15,8 +15,8 @@ package final class FitnessMonitor: Sendable {
         func apply(_ verdicts: [String: FitnessVerdict])
         /// Called at each tick with ``ClusterFitness/hasBrokenLinks``.
         func setHasBrokenLinks(_ hasBrokenLinks: Bool)
-        /// Called at each tick with this node's.
-        func report(_ delays: Delays)
+        /// Called at each tick with this node's facts.
+        func report(_ own: NodeFacts)
     }
 
     /// What one tick hands to the next.
@@ -77,7 +77,7 @@ package final class FitnessMonitor: Sendable {
         let own = judge(broker, &progress)
         if progress.verdicts != previous.verdicts { delegate.apply(progress.verdicts) }
         delegate.setHasBrokenLinks(context.fitness.current.hasBrokenLinks)
-        if let delays = own.delays { delegate.report(delays) }
+        delegate.report(own)
         log(own.verdict, previous: previous.latch.verdict.suspended)
         if progress.ticks.isMultiple(of: Self.ticksPerPoll) { exchange.poll(unlinked: own.unlinked) }
         if own.verdict.suspended.contains(.lead) {
