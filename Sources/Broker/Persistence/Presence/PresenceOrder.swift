@@ -20,8 +20,7 @@ final class PresenceOrder: PresenceOrdering {
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
-    /// The node has accepted clients, so it has its rules and its persistent subscribers.
-    private var hasStarted = false
+    private var hasAcceptedClients = false
 
     init(_ logs: ShardLogs) {
         self.logs = logs
@@ -32,11 +31,16 @@ final class PresenceOrder: PresenceOrdering {
     private var shard: Shard { logs.shard }
     private var reporter: PresenceReporter { shard.handlers.admission.presence }
 
+    /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
+    private var hasStarted: Bool {
+        hasAcceptedClients = hasAcceptedClients || logs.node.acceptsClients
+        return hasAcceptedClients
+    }
+
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
     private var canRaise: Bool {
         let state = logs.state
-        hasStarted = hasStarted || logs.node.acceptsClients
-        guard state.contains(.hasPeers) else { return hasStarted }
+        guard hasStarted, state.contains(.hasPeers) else { return hasStarted }
         return state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
             && !shard.rules.events.isMovingPresenceRows
     }
@@ -69,7 +73,7 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Ends the connection in a record that the node has been granted. The caller changes the record next.
     func reportLost(_ record: SessionRecord?, of clientID: String, epoch: UInt64) {
-        guard let record, let connection = record.connection, reporter.hasListeners else { return }
+        guard let record, let connection = record.connection, reporter.hasListeners || !hasStarted else { return }
         guard logs.hasPeers || !journal.wasComplete else { return }
         let end = PresenceEvent(
             change: .lost(at: logs.context.wall), connection: connection, clientID: clientID, username: record.username,

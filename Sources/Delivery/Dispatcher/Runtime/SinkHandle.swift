@@ -100,8 +100,8 @@ package final class SinkHandle: Sendable {
     /// A rule gives it the starts or ends of connections.
     package func noteConnectionEvents() { if mayReplicate { queue.noteConnectionEvents() } }
 
-    /// Whether the node's own rows are on their way into the shared log.
-    package var isMovingRows: Bool { mayReplicate && queue.isMoving }
+    /// Whether the node's own rows have yet to move into the shared log.
+    package var isMovingRows: Bool { mayReplicate && queue.hasRowsToMove }
 
     /// In bytes. A replay leaves half of the buffer to live traffic.
     package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }

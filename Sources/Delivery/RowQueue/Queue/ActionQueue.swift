@@ -279,9 +279,10 @@ package final class ActionQueue: Sendable {
     }
 
     /// Whether a row that must be replicated would overtake local rows, which are on their way.
-    package var isMoving: Bool {
-        flags.intersection([.hasLocalRows, .moveStalled]) == .hasLocalRows && belongsInSharedLog && !isFallingBack
-    }
+    package var isMoving: Bool { hasRowsToMove && !flags.contains(.moveStalled) }
+
+    /// The same, also while they cannot be read.
+    package var hasRowsToMove: Bool { flags.contains(.hasLocalRows) && belongsInSharedLog && !isFallingBack }
 
     func beginLocalWrite() {
         let isFirst = state.withLock { state in
