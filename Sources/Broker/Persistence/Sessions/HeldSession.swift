@@ -33,8 +33,8 @@ final class HeldSession: PersistedSession {
     var unfed = 0
     /// Acknowledgements that ``CommandWriter`` has not written yet.
     var acknowledged: Range<UInt64> = 0..<0
-    /// Its client was accepted without the log, which does not have the time of that connection yet.
-    var isRegistering = false
+    /// The connections whose times the log does not have yet.
+    var uncommittedConnections = 0
     /// The leader feeds more than may be in flight.
     var hasReadAhead = false
     /// Inbound QoS 2 messages whose rows survived a crash without their flows. See ``RowJournal``.

@@ -63,8 +63,16 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             session.makePersistent()
         }
         held.resetFeed()
-        save(session)
+        register(session, held)
         return true
+    }
+
+    /// Saves a new connection. Until the log has it, a request for the session may be an earlier connection's.
+    private func register(_ session: Session, _ held: HeldSession) {
+        save(session)
+        guard logs.hasPeers, let commits = shard.commits else { return }
+        held.uncommittedConnections += 1
+        commits.whenCommitted { _ in held.uncommittedConnections -= 1 }
     }
 
     func clientLeft(_ session: Session) {
@@ -246,10 +254,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             }
             return requests.resume(session.clientID)
         }
-        let held = hold(session, epoch: epoch)
-        held.isRegistering = true
-        save(session)
-        shard.commits?.whenCommitted { _ in held.isRegistering = false }
+        register(session, hold(session, epoch: epoch))
         presence.flush(session)
         requests.resume(session.clientID)
     }
@@ -308,7 +313,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     func wanted(epoch: UInt64, client: Bytes, by holder: Holder, isCleanStart: Bool, isAccepted: Bool) {
         guard let session = sessions[epoch], shard.sessions.isSettled(session) else { return }
         // The other connection may be the earlier one, which the log cannot tell yet.
-        guard HeldSession.of(session)?.isRegistering != true else { return }
+        guard HeldSession.of(session)?.uncommittedConnections ?? 0 == 0 else { return }
         if isAccepted, session.hasUnretainedWill { session.will = nil }
         shard.sessions.closeForTakeover(session, isDiscarded: isCleanStart)
         if isCleanStart { shard.sessions.terminate(session, reason: .cleanStart) }
