@@ -70,7 +70,7 @@ final class RowAudit {
         let receiver = row.receiver
         guard books(since: row).allSatisfy({ $0.isEnabled(receiver) }) else { return waitingSince[receiver] = nil }
         owed.append(row)
-        order.noteAcknowledgement(of: row, by: node, stream: stream(of: row))
+        order.noteAcknowledgement(of: row, by: node, stream: stream(of: row), mayBeDropped: mayBeDropped(row))
         guard row.topic != burst.topic else { return }
         guard receiver != pausedReceiver else { return waitingSince[receiver] = nil }
         let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)

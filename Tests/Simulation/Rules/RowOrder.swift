@@ -53,10 +53,10 @@ final class RowOrder {
         senders[row] = frame.place.isShared ? nil : node
     }
 
-    func noteAcknowledgement(of row: Row, by node: SimulatedNode, stream: Stream) {
+    func noteAcknowledgement(of row: Row, by node: SimulatedNode, stream: Stream, mayBeDropped: Bool) {
         let first = stream.messages[row.number].firstNode
-        // A QoS 2 message gives its row where it arrives first.
-        makers[row] = stream.qos == .exactlyOnce ? [first, node] : [node]
+        // A QoS 2 message gives its row where it arrives first. That row is also all that a full buffer may leave.
+        makers[row] = stream.qos == .exactlyOnce || mayBeDropped ? [first, node] : [node]
     }
 
     /// The node that has put this very row into its own buffer.
