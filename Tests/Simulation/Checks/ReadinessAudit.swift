@@ -53,16 +53,22 @@ final class ReadinessAudit {
             guard streaks.extend("service \(node.name)", to: world.now) else { return }
             world.report(
                 .readyCannotServe, "\(node.name) is ready and acknowledges nothing, unlike \(witness.target.name)")
-        } else if node.broker?.state == .serving, streaks.extend("quorum \(node.name)", to: world.now) {
+        } else if node.broker?.state == .serving {
             checkExplanation(on: node)
         }
     }
 
     /// With full disks the nodes stay ready, and an alarm says why they refuse messages.
     private func checkExplanation(on node: SimulatedNode) {
-        node.inspect { [world] broker, _ in
-            guard !broker.alarms.activated.contains(where: { $0.id == Alarms.storage.diskFull.id }) else { return }
-            world.report(.servingWithoutQuorum, "\(node.name) says serving, and no node acknowledges a stored message")
+        let streak = "quorum \(node.name)"
+        let hasLasted = streaks.extend(streak, to: world.now)
+        node.inspect { [unowned self] broker, _ in
+            if broker.alarms.activated.contains(where: { $0.id == Alarms.storage.diskFull.id }) {
+                streaks.end(streak)
+            } else if hasLasted {
+                world.report(
+                    .servingWithoutQuorum, "\(node.name) says serving, and no node acknowledges a stored message")
+            }
         }
     }
 

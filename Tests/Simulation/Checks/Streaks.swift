@@ -14,4 +14,6 @@ struct Streaks {
         streaks[name] = start...now
         return now - start > Self.tolerance
     }
+
+    mutating func end(_ name: String) { streaks[name] = nil }
 }
