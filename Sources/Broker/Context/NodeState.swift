@@ -89,6 +89,9 @@ package final class NodeConditions: Sendable {
 
     func holds(_ condition: NodeState) -> Bool { bits.load(ordering: .acquiring) & 1 << condition.rank != 0 }
 
+    /// The node may lack its rules, or the subscriptions of other nodes and of its stored sessions.
+    var isStartingUp: Bool { holds(.starting) || holds(.discovering) || holds(.joining) || holds(.syncing) }
+
     /// Changes the conditions in one step.
     func set(_ changes: KeyValuePairs<NodeState, Bool>) {
         var (mask, value): (UInt32, UInt32) = (0, 0)

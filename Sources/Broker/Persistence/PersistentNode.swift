@@ -63,6 +63,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// One of the node's two stores has found the disk full.
     var isDiskFull: Bool { storageAlarms.wal.isDiskFull }
     var acceptsClients: Bool { services.conditions.state.admission == .accept }
+    var isStartingUp: Bool { services.conditions.isStartingUp }
     var isUnfit: Bool { services.conditions.holds(.unfit) }
 
     /// Opens the node's own WAL, if there is one, and restores the retained messages. Before the shards' threads start.

@@ -10,15 +10,17 @@ import Storage
 ///     the hash of the client id and peer name (8) · connected at (8) → client id · user name · attributes · connection
 final class ConnectionJournal {
     private static let table: UInt32 = 12
-    /// Present while the table has all open connections.
+    /// Present while the table has all open connections. Its value is the time at which that began.
     private static let completeKey: [UInt8] = [0]
 
     /// Whether it records the shard's connections.
     private(set) var isActive = false
-    /// It had all connections of the last run, so those in the sessions' records have got their ends already.
-    private(set) var wasComplete = false
 
     private let logs: ShardLogs
+    /// Since when earlier runs have recorded all their connections.
+    private var completeSince: Int64?
+    /// The keys of the older connections that the last run has left.
+    private var olderKeys: Set<[UInt8]> = []
     private var mayHaveEntries = false
 
     init(_ logs: ShardLogs) { self.logs = logs }
@@ -29,19 +31,29 @@ final class ConnectionJournal {
         -> [PresenceEvent]
     {
         var ends: [PresenceEvent] = []
-        var isComplete = false
+        var since: Int64?
         try store.forEach(inTable: table) { key, value in
             if key == completeKey {
-                isComplete = true
+                since = value.withUnsafeBytes {
+                    var input = StoredReader($0)
+                    return input.integer(Int64.self)
+                }
             } else if let end = value.withUnsafeBytes({ decode($0, now: now) }) {
                 ends.append(end)
             }
         }
+        let olderKeys = Set(ends.lazy.filter { $0.connection.connectedAt < since ?? .max }.map(key))
         for journal in journals {
-            journal.wasComplete = isComplete
-            journal.mayHaveEntries = isComplete || !ends.isEmpty
+            (journal.completeSince, journal.olderKeys) = (since, olderKeys)
+            journal.mayHaveEntries = since != nil || !ends.isEmpty
         }
         return ends.sorted { $0.connection.connectedAt < $1.connection.connectedAt }
+    }
+
+    /// Whether a connection in a session's record has got its end through the journal. An older one may be that of a node
+    /// that has left.
+    func covers(_ end: PresenceEvent) -> Bool {
+        end.connection.connectedAt >= completeSince ?? .max || olderKeys.contains(Self.key(of: end))
     }
 
     /// Begins with the first listener, and ends when the node has peers. A `$SYS` subscriber that comes and goes would
@@ -70,12 +82,12 @@ final class ConnectionJournal {
             guard let connection = session.connection?.summary else { continue }
             put(PresenceEvent(.lost(at: 0), of: connection, in: session))
         }
-        put(Self.completeKey) { _ in }
+        put(Self.completeKey) { $0.append(littleEndian: completeSince ?? logs.context.wall) }
     }
 
     /// Blocks for the disk.
     private func end() {
-        (isActive, wasComplete, mayHaveEntries) = (false, false, false)
+        (isActive, mayHaveEntries, completeSince, olderKeys) = (false, false, nil, [])
         guard let local = logs.local, local.commit() else { return }
         write { batch throws(StorageError) in
             try local.store.forEach(inTable: Self.table) { key, _ in

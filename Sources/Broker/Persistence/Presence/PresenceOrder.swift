@@ -20,7 +20,6 @@ final class PresenceOrder: PresenceOrdering {
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
-    private var hasAcceptedClients = false
 
     init(_ logs: ShardLogs) {
         self.logs = logs
@@ -32,10 +31,7 @@ final class PresenceOrder: PresenceOrdering {
     private var reporter: PresenceReporter { shard.handlers.admission.presence }
 
     /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
-    private var hasStarted: Bool {
-        hasAcceptedClients = hasAcceptedClients || logs.node.acceptsClients
-        return hasAcceptedClients
-    }
+    private var hasStarted: Bool { !logs.node.isStartingUp }
 
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
     private var canRaise: Bool {
@@ -74,10 +70,10 @@ final class PresenceOrder: PresenceOrdering {
     /// Ends the connection in a record that the node has been granted. The caller changes the record next.
     func reportLost(_ record: SessionRecord?, of clientID: String, epoch: UInt64) {
         guard let record, let connection = record.connection, reporter.hasListeners || !hasStarted else { return }
-        guard logs.hasPeers || !journal.wasComplete else { return }
         let end = PresenceEvent(
             change: .lost(at: logs.context.wall), connection: connection, clientID: clientID, username: record.username,
             attributes: record.access?.attributes)
+        guard logs.hasPeers || !journal.covers(end) else { return }
         if canRaise, backlog[clientID]?.recorded == nil { return raise([end], epoch: epoch) }
         backlog.prepend(end, epoch: epoch)
     }
@@ -163,7 +159,7 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
-        guard logs.hasPeers || logs.node.acceptsClients else { return }
+        guard logs.hasPeers || hasStarted else { return }
         journal.update(hasListeners: reporter.hasListeners)
         guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
