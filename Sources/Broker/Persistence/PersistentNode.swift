@@ -189,8 +189,11 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     func clusterChanged(hasLeft: Bool) {
         retainedSync?.requireSync()
+        guard hasLeft else { return }
+        // They could follow the cluster's later events.
+        for clientID in presence.clientIDs { _ = presence.take(of: clientID, includesOpen: false) }
         // The node's own log would give them empty sessions.
-        if hasLeft { for shard in shards { shard.logs.shard.refuseWaitingConnects() } }
+        for shard in shards { shard.logs.shard.refuseWaitingConnects() }
     }
 
     func mergeRetained(_ change: Bytes) {

@@ -21,7 +21,8 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
     var unroutedRouter: UnroutedRouter?
 
     private let leaderLoss: LeaderLoss
-    private var wasServed = false
+    /// As of the last tick: whether a leader served the node, and whether it had peers.
+    private var service: SessionLogState = []
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
         logs = ShardLogs(context: context, node: node, client: client)
@@ -59,7 +60,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         logs.writer.reportsQueued = logs.shard.rules.events.wantsQueued && !state.contains(.lacksQueuedEvents)
         if unroutedRouter != nil, gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         committer.arrangeWake(state)
-        if !exchange(&wasServed, with: state.contains(.served)), wasServed {
+        if exchange(&service, with: state.intersection([.served, .hasPeers])) != service, service.contains(.served) {
             logs.shard.scheduler.resume { [unowned self] in catchUp() }
         }
     }

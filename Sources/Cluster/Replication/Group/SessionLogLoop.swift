@@ -21,6 +21,8 @@ final class SessionLogLoop {
     private unowned let service: SessionService
     private var role = SessionRole.undecided
     private var view: ClusterView?
+    /// The id of the cluster whose other nodes may hold sessions.
+    private var clusterWithPeers: UInt64?
     private var nextTick: Int64 = 0
     private var awaitedSequence: UInt64 = 0
     /// The Raft term that `server` was made in.
@@ -153,7 +155,21 @@ final class SessionLogLoop {
 
     /// Tells the node's client about the cluster, and whether this core's store has caught up.
     func publishMembership() {
-        if let view { service.clusterChanged(view, store: measureLag(view, now: runtime.now)) }
+        guard let view else { return }
+        let store = measureLag(view, now: runtime.now)
+        service.clusterChanged(view, store: awaitsTakeover(view) ? store.union(.hasPeers) : store)
+    }
+
+    /// Whether the last peer has been removed, and its sessions have yet to arrive. Until then the node does not serve alone,
+    /// which would report a client's new connection before the end of its old one. [ADR-0067]
+    private func awaitsTakeover(_ view: ClusterView) -> Bool {
+        if view.memberCount > 1 { clusterWithPeers = view.clusterID }
+        guard view.memberCount == 1, clusterWithPeers == view.clusterID else { return false }
+        let runs = replica?.machine.nodes.values
+        if runs?.contains(where: { !$0.isFenced && $0.registration.name != view.name }) == true { return true }
+        if server?.hasGrantsToSend == true { return true }
+        clusterWithPeers = nil
+        return false
     }
 
     private func measureLag(_ view: ClusterView, now: Int64) -> SessionLogState {

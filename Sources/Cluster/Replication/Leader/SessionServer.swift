@@ -75,9 +75,8 @@ final class SessionServer {
     /// A proposal was refused, or its outcome is unknown. Another server has to begin, so that the nodes send again.
     var hasFailed: Bool { proposer.hasFailed }
     /// Something has to be tried again in a moment.
-    var hasWork: Bool {
-        updates.feeder.hasWork || updates.nodes.values.contains { !$0.grants.isEmpty }
-    }
+    var hasWork: Bool { updates.feeder.hasWork || hasGrantsToSend }
+    var hasGrantsToSend: Bool { updates.nodes.values.contains { !$0.grants.isEmpty } }
     /// Monotonic milliseconds at which delayed entries are due; nil without any.
     var proposalDeadline: Int64? { proposer.deadline }
     /// The WAL's sequence number for which an update waits.
