@@ -28,7 +28,14 @@ struct ClusterJoiner: Sendable {
         // A node that is being admitted here would be left behind.
         server.drain()
         try joinGuard.check(joining: nil, discards: discards)
-        let offer = try client.askForOffer(via: try reach(address)).cluster
+        let contact = try reach(address)
+        let offer = try client.askForOffer(via: contact.name).cluster
+        // The node may have named a leader that has come back with an empty disk, as a cluster of its own.
+        guard contact.clusterID == 0 || offer.id == contact.clusterID else {
+            throw .refused(
+                reason: "the leader that \(contact.name) knows is no longer in its cluster",
+                next: "repeat the command in a few seconds")
+        }
         // Seconds may have passed since discovery asked that node.
         guard !isDiscovered || offer.standing == .open else {
             throw .refused(
@@ -85,11 +92,11 @@ struct ClusterJoiner: Sendable {
         return members.alive[peer.name.text] == nil ? nil : peer.name
     }
 
-    private func reach(_ address: ClusterAddress) throws(MetaFailure) -> NodeName {
+    private func reach(_ address: ClusterAddress) throws(MetaFailure) -> MeshPeer {
         func head(_ name: String) -> Substring { name.prefix { $0 != "@" } }
         switch context.calls.connect(address.text, timeoutMilliseconds: Int(context.options.timeouts.answer)) {
         case .success(let peer):
-            guard let name = address.name, head(name) != head(peer.name.text) else { return peer.name }
+            guard let name = address.name, head(name) != head(peer.name.text) else { return peer }
             throw .refused(
                 reason: "\(peer.name) responds at \(address.text), not \(name)",
                 next: "sluice ctl cluster join \(peer.name)")
