@@ -138,6 +138,9 @@ package final class MetaStateMachine: StateMachine {
     /// what was, and is told of everything at the end.
     package var isMoving: Bool { moving.load(ordering: .acquiring) }
 
+    /// Blocks until the observers have finished with the changes so far. Not for an observer.
+    func awaitObservers() { changes.sync {} }
+
     func beginMove() { moving.store(true, ordering: .releasing) }
 
     func endMove() {

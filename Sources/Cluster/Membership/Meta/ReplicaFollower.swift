@@ -127,6 +127,9 @@ package final class ReplicaFollower: Sendable {
 
     package func stop() { state.withLock { $0.isStopped = true } }
 
+    /// Waits for an answer that is being applied. Call it after ``stop()``.
+    func awaitEnd() { queue.sync {} }
+
     private func next() {
         let (isStopped, core, snapshot) = state.withLock { ($0.isStopped, $0.core, $0.snapshot) }
         guard !isStopped else { return }

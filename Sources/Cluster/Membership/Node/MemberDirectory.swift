@@ -64,8 +64,6 @@ final class MemberDirectory: Sendable {
         // A joining node replays the cluster's history.
         if phase.identity.joining.isEmpty { logChanges(from: previous, to: known.members) }
         do throws(ClusterStorageError) { try context.storage.writeMembers(known.encoded) } catch {
-            // A join is moving the directory, and writes the list again when it is done.
-            guard !phase.current.isSwitching else { return }
             context.logger.warning(
                 "Cannot write the member list.", metadata: ["error": "\(error)"])
         }

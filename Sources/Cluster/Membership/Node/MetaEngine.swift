@@ -55,12 +55,14 @@ final class MetaEngine: Sendable {
         return source.withLock { $0.consensus.take() }
     }
 
-    /// Makes room for another identity's.
+    /// Makes room for another identity's. Blocks until nothing writes this cluster's state to the data directory.
     func close() {
         let closed = source.withLock { exchange(&$0, with: Source()) }
         context.store.use(nil)
         closed.follower?.stop()
+        closed.follower?.awaitEnd()
         closed.consensus?.stop()
+        context.machine.awaitObservers()
     }
 
     func stop() {
