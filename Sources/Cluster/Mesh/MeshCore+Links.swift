@@ -107,8 +107,10 @@ extension MeshCore {
         for lane in peer.lanes { lane.reset() }
         note(peer, reason)
         publish()
+        // A node that is excluded against its will raises an alarm.
+        let isDown = !isOrderly && loss != .refused
         logger.log(
-            level: isOrderly ? .notice : .warning, isOrderly ? "The link to a node was closed." : "A node is down.",
+            level: isDown ? .warning : .notice, isDown ? "A node is down." : "The link to a node was closed.",
             metadata: ["peer.name": "\(peer.name)", "reason": "\(reason)"])
         if !isOrderly { closeRaftStreams(of: identity, reason) }
         for (owner, batches) in zip(owners, unacknowledged) {

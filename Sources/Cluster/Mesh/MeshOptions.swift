@@ -123,9 +123,9 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         }
     }
 
-    /// Ordinary joins and restarts cause it: the nodes learn of a new member at different moments, and a node accepts a log's
+    /// Ordinary joins, leaves and restarts cause it: the nodes learn of a change at different moments, and a node accepts a log's
     /// streams only once it has opened that log.
-    var isTransient: Bool { [.unknown, .otherID, .notServed].contains(self) }
+    var isTransient: Bool { [.unknown, .otherID, .removed, .notServed].contains(self) }
 
     /// The cluster goes on without this node, whatever others in its place say: it may not go on with them.
     package var excludes: Bool { self == .removed || self == .oldEpoch }
@@ -141,7 +141,7 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .cookie: "the cookie is not the same on both nodes"
         case .version: "the two nodes' versions are incompatible: this version does not link to 0.3 or older"
         case .busy: "that node has too many handshakes in progress"
-        case .removed: "this node was removed from the cluster; it must join again"
+        case .removed: "the node was removed from the cluster; it must join again"
         case .sameName: "both nodes have the same name"
         case .copied: "another running node has the same node id: a data directory was copied"
         case .otherCluster: "that node is in another cluster"
