@@ -97,9 +97,15 @@ final class Device: SimulatedClient {
         if !arrivedWills.contains(connectionCount) { vanish() }
     }
 
+    /// They can keep a will from the disk, or take it from there.
+    private static let diskFaults: Set<Fault> = [
+        .powerLoss, .blackout, .readErrors, .fullDisk, .stalledDisk, .stalledStorage, .flippedByte,
+    ]
+
     private func vanish() {
         let number = connectionCount
         let hadPeers = world.voters.count > 1
+        let acceptedAt = connections[number]?.acceptedAt ?? world.now
         awaitedWill = number
         vanishedAt = world.now
         disconnect(for: .max / 2)
@@ -109,8 +115,10 @@ final class Device: SimulatedClient {
         // The exceptions of docs/guide/durability.md.
         world.after(2000) { [self] in
             let isFull = world.faults.wasActive([.fullDisk], during: vanishedAt - 2000...world.now)
-            let mayHaveDiedAlone = (!hadPeers || world.voters.count < 2) && !world.isCalm(since: vanishedAt - 2000)
-            if awaitedWill == number, isFull || mayHaveDiedAlone { comeBack() }
+            let hasFailedOnlyDisk =
+                (!hadPeers || world.voters.count < 2) && !world.isCalm(since: vanishedAt - 2000)
+                && world.faults.wasActive(Self.diskFaults, during: acceptedAt - 2000...world.now)
+            if awaitedWill == number, isFull || hasFailedOnlyDisk { comeBack() }
         }
     }
 

@@ -54,10 +54,11 @@ final class SessionRequests: SessionGranting {
         logs.state.contains(.unavailable) && !isClean(packet) ? .serverUnavailable : nil
     }
 
+    /// A node without peers needs the log only for a clean session's will, which its next run publishes after a crash.
     func mayCreateSession(for packet: ConnectPacket) -> Bool {
-        isClean(packet)
-            && (!logs.state.isSuperset(of: [.served, .hasPeers])
-                || !logs.state.isDisjoint(with: [.unavailable, .upgrading, .diskFull]))
+        let state = logs.state
+        let isRecorded = state.contains(.served) && (state.contains(.hasPeers) || packet.will != nil)
+        return isClean(packet) && (!isRecorded || !state.isDisjoint(with: [.unavailable, .upgrading, .diskFull]))
     }
 
     func requestSession(for client: any SessionClient, _ packet: ConnectPacket) -> ReasonCode? {
