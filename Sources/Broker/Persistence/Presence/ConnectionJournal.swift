@@ -85,14 +85,15 @@ final class ConnectionJournal {
         put(Self.completeKey) { $0.append(littleEndian: completeSince ?? logs.context.wall) }
     }
 
-    /// Blocks for the disk.
+    /// Blocks for the disk. It is repeated if that fails.
     private func end() {
-        (isActive, mayHaveEntries, completeSince, olderKeys) = (false, false, nil, [])
+        (isActive, completeSince, olderKeys) = (false, nil, [])
         guard let local = logs.local, local.commit() else { return }
         write { batch throws(StorageError) in
             try local.store.forEach(inTable: Self.table) { key, _ in
                 key.withUnsafeBytes { batch.delete($0, in: Self.table) }
             }
+            mayHaveEntries = false
         }
     }
 
