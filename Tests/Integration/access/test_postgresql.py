@@ -121,9 +121,11 @@ def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, databa
     assert suback(ada, "site/yard", qos=0) == [NOT_AUTHORIZED]
     assert suback(zhang, "$SYS/#") == [NOT_AUTHORIZED]
     assert suback(root, "own/#", "site/lab") == [0, 0]
+    # A first message that is retained would count as an announcement, whose refusal closes the connection.
+    ada.publish("own/ada", "first")
     ada.publish("own/ada", "retained", retain=True)
     ada.publish("own/ada", "plain")
-    assert root.message().payload == b"plain"
+    assert [message.payload for message in root.receive(2)] == [b"first", b"plain"]
     node.wait_for_output("An access rule in PostgreSQL is malformed")
 
 
