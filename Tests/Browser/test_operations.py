@@ -1,5 +1,7 @@
 """Kicking and banning clients, draining and removing nodes, losing the quorum, and signing out."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -38,7 +40,7 @@ def test_a_node_is_drained_and_removed(own_nodes, open_tab):
     tab = open_tab(own_nodes[0])
     tab.go("")
     row, facts = (tab.row(name(own_nodes[2])).nth(index) for index in range(2))
-    expect(facts).to_contain_text("No faults2/22/2WorkingIn sync")
+    expect(facts).to_contain_text(re.compile(r"No faults2/22/2Working([\d.]+ m?s){2}In sync"))
     with Client(own_nodes[2].port, "moved", version=5) as client:
         row.get_by_role("button", name="Drain").click()
         tab.confirm("Drain")
