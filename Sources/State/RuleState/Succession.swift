@@ -50,7 +50,8 @@ final class Succession {
     /// The active version recalls no keys, so it waits until the others have closed.
     private func next(of ended: [StateRun], active: StateRun?) -> StateRun? {
         if let open = ended.first(where: \.isOpen) {
-            served.insert(open.queues.name)
+            // One that only fetches keys has not taken its inputs yet, and a reload may interrupt it.
+            if !open.state.isClosed { served.insert(open.queues.name) }
             return open
         }
         if active?.hasCaughtUp != false { served = [] }
