@@ -205,6 +205,7 @@ def test_a_core_that_lost_its_disk_finds_its_old_rows_beside_its_new_ones(cluste
     wait_for(lambda: len(copied(nodes[0]) + copied(nodes[1])) == 10)
     nodes[2].kill()
     shutil.rmtree(nodes[2].data)
+    wait_for(lambda: all(status(node)["stopped_nodes"] == [name(nodes[2])] for node in nodes[:2]))
     nodes[0].ctl("cluster", "force-leave", name(nodes[2]))
     join(nodes[2].start(), nodes[0])
     wait_for_nodes(nodes, 3)
