@@ -1,4 +1,5 @@
 import ArgumentParser
+import CCrypto
 import Control
 
 /// The version that `--version`, `$SYS` and the start-up line show.
@@ -18,6 +19,9 @@ struct Sluice: AsyncParsableCommand {
 
     /// As the library does it, but for the exit code of wrong usage, which is 2 with all commands.
     static func main() async {
+        // libcrypto's cleanup at exit races with threads that are ending. Only its first user can turn that off, which
+        // would otherwise be libcurl or a database's library.
+        OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil)
         do {
             if let problem = Terminal.problem { throw ControlError(.invalid, problem) }
             var arguments = arguments
