@@ -17,7 +17,7 @@ struct ElectionBackoff {
     private var rounds = 0
     /// From 100 to 199, so that members that have split the votes do not do so again.
     private var percent: Int64 = 100
-    /// Whether a better candidate stands in this term; nil if no other one is known to.
+    /// Whether this term has a better candidate; nil if no other candidate is known.
     private var yieldsToRival: Bool?
     /// From the ballot until it was synced, and until this member led. Each grows until then.
     private var sync = (duration: Int64(0), isOver: true)
@@ -45,7 +45,7 @@ struct ElectionBackoff {
 
     mutating func heardLeader(term: UInt64) { ledTerm = max(ledTerm, term) }
 
-    /// Another member asks for votes in this member's term. Chance alone parts two slow candidates only every other time.
+    /// Another member asks for votes in this member's term. Random timeouts separate two slow candidates only half the time.
     mutating func heardRival(isBetter: Bool) { yieldsToRival = isBetter || yieldsToRival == true }
 
     /// Call it after the member has changed, and before the results are read.
