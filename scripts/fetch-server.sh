@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server that Debian lacks from conda-forge in .deps/NAME, for the tests of `make soak`. Says nothing when it is there.
-#   scripts/fetch-server.sh minio|mysql
+#   scripts/fetch-server.sh minio|mysql|seaweedfs|valkey
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,7 +8,9 @@ name=${1:-}
 case $name in
 minio) package=minio-server program=minio ;;
 mysql) package=mysql-server=9.6.0 program=mysqld ;;
-*) echo "fetch-server: name minio or mysql" >&2 && exit 2 ;;
+seaweedfs) package=seaweedfs program=weed ;;
+valkey) package=valkey-server program=valkey-server ;;
+*) echo "fetch-server: name minio, mysql, seaweedfs or valkey" >&2 && exit 2 ;;
 esac
 
 [[ -x .deps/$name/bin/$program ]] && exit 0

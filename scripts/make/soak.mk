@@ -20,9 +20,11 @@ soak-unit:
 	SOAK=1 FUZZ_SECONDS=$(FUZZ_SECONDS) SLUICE_FAULT_ROUNDS=40 $(UNIT_TESTS)
 
 soak-integration:
-	@scripts/setup.sh install image-root image package
+	@scripts/setup.sh install image-root image package soak-integration
 	@scripts/fetch-server.sh minio
 	@scripts/fetch-server.sh mysql
+	@scripts/fetch-server.sh seaweedfs
+	@scripts/fetch-server.sh valkey
 	SOAK=1 MYSQL_PREFIX="$(CURDIR)/.deps/mysql" timeout 7200 $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal $(PYTEST_ARGS) \
 	    --junitxml=$(SOAK_RESULTS)/integration.xml --soak-only Tests/Integration --ignore $(SYSTEMD_TESTS)
 

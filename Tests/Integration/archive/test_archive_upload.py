@@ -1,4 +1,4 @@
-"""`upload:` against a small S3 server, and in `make soak` against MinIO."""
+"""`upload:` against a small S3 server, and in `make soak` against MinIO and SeaweedFS."""
 
 import glob
 import json
@@ -9,20 +9,31 @@ import pytest
 import yaml
 
 from support.api import serve
-from support.archive import COLUMNS, PUBLISHED, command, finished_files, folder, parse, query, steps, trace
+from support.archive import (
+    COLUMNS,
+    PUBLISHED,
+    command,
+    finished_files,
+    folder,
+    parse,
+    query,
+    steps,
+    trace,
+    wait_until_written,
+)
 from support.broker import run_sluice
 from support.cluster import alarms, cores, name
 from support.rule_texts import republish_rule
-from support.s3 import ENVIRONMENT, KEY_ID, SECRET, MinIO, SmallS3, uploading
+from support.s3 import ENVIRONMENT, KEY_ID, SECRET, MinIO, SeaweedFS, SmallS3, uploading
 from support.waiting import wait_for
 
 ALARM = "archive_upload:flow"
 OFFLOAD = {"retention": {"max_age": "1s"}, "events": False}
 
 
-@pytest.fixture(params=["small", pytest.param("minio", marks=pytest.mark.soak)])
+@pytest.fixture(params=[SmallS3, *(pytest.param(kind, marks=pytest.mark.soak) for kind in (MinIO, SeaweedFS))])
 def s3(request, tmp_path):
-    server = SmallS3() if request.param == "small" else MinIO(tmp_path)
+    server = SmallS3() if request.param is SmallS3 else request.param(tmp_path)
     yield server
     server.close()
 
@@ -61,6 +72,25 @@ def test_queries_traces_and_replays_read_files_that_retention_has_deleted(sluice
     plain = subprocess.check_output(["zstdcat"], input=b"".join(stored.values())).decode()
     assert numbers([row for row in parse(plain) if row["topic"] == "t/1"]) == list(range(5))
     assert SECRET not in broker.output + json.dumps(broker.api.get("connectors"))
+
+
+@pytest.mark.soak
+def test_an_export_of_several_pages_is_complete_when_the_bucket_is_listed_again(sluice, client, s3):
+    broker = serve(sluice, rules=uploading(s3.port, **OFFLOAD), env=ENVIRONMENT)
+    publisher, search, rows = client(broker), {"topic": "t/1", "since": "1h", "limit": 2}, []
+    write_files(broker, publisher, range(5))
+    for _ in range(10):
+        # Another offloaded file outdates the listing.
+        publisher.publish("t/2", "later", qos=1)
+        wait_until_written(broker)
+        broker.ctl("archive", "rotate")
+        wait_until_offloaded(broker)
+        page = broker.api.post("archive/query", search)
+        rows += page["data"]
+        if not page["meta"]["hasnext"]:
+            break
+        search["cursor"] = page["meta"]["cursor"]
+    assert numbers(rows) == list(range(5))
 
 
 def test_an_outage_keeps_the_files_and_is_named_in_answers(sluice, client, s3):

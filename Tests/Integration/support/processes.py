@@ -6,7 +6,7 @@ import shutil
 import signal
 import subprocess
 
-from support.broker import free_port, short_folder
+from support.broker import ROOT, free_port, short_folder
 from support.waiting import wait_for
 
 PASSWORD = "database-password"
@@ -16,6 +16,13 @@ def program(name):
     path = shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin")
     assert path, f"{name} is missing; `make setup-all` installs it"
     return path
+
+
+def fetched(server: str, name: str) -> str:
+    """A program of a server that `make soak` installs."""
+    path = ROOT / ".deps" / server / "bin" / name
+    assert path.exists(), f"{name} is missing; `scripts/fetch-server.sh {server}` installs it"
+    return str(path)
 
 
 class ServerProcess:

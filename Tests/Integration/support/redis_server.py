@@ -1,9 +1,9 @@
-"""Debian's Redis, alone or with a replica and a sentinel, read with redis-py."""
+"""Debian's Redis, alone or with a replica and a sentinel, or Valkey, read with redis-py."""
 
 import redis
 
 from support.broker import free_port
-from support.processes import PASSWORD, ServerProcess, program
+from support.processes import PASSWORD, ServerProcess, fetched, program
 from support.waiting import wait_for
 
 
@@ -50,6 +50,13 @@ class Redis(ServerProcess):
     def keys(self):
         """The connection keys of an entry, or the `parameters` of a connector."""
         return {"redis_type": "single", "server": f"127.0.0.1:{self.port}", "password": "${env:DATABASE_PASSWORD}"}
+
+
+class Valkey(Redis):
+    """For `make soak`."""
+
+    def command(self) -> list[str]:
+        return [fetched("valkey", "valkey-server"), str(self.folder / "redis.conf")]
 
 
 class Sentinel(Redis):

@@ -1,4 +1,4 @@
-"""Object storage on loopback: a small S3 server that verifies signatures with botocore, and a real MinIO."""
+"""Object storage on loopback: a small S3 server that verifies signatures with botocore, MinIO and SeaweedFS."""
 
 import base64
 import hashlib
@@ -18,7 +18,8 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.session import Session
 
-from .broker import ROOT, free_port, to_yaml
+from .broker import free_port, to_yaml
+from .processes import fetched
 from .waiting import wait_for
 
 KEY_ID, SECRET, REGION, BUCKET = "sluice-test", "not/a+real-secret", "eu-west-1", "mqtt"
@@ -173,15 +174,18 @@ class SmallS3:
         self.server.server_close()
 
 
-class MinIO:
-    """What `scripts/fetch-server.sh minio` has installed."""
+class RealS3:
+    """A server of `make soak`, read with botocore. A subclass has `command()`, `environment` and `is_ready()`."""
 
     def __init__(self, folder: Path):
         self.folder, self.port, self.process = folder, free_port(), None
         key = {"aws_access_key_id": KEY_ID, "aws_secret_access_key": SECRET}
         self.client = Session().create_client("s3", REGION, endpoint_url=f"http://127.0.0.1:{self.port}", **key)
         self.start()
-        self.client.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
+
+    def prepare(self) -> None:
+        if not self.client.list_buckets()["Buckets"]:
+            self.client.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
 
     def objects(self) -> dict[str, bytes]:
         keys = [entry["Key"] for entry in self.client.list_objects_v2(Bucket=BUCKET).get("Contents", [])]
@@ -191,21 +195,73 @@ class MinIO:
         self.client.put_object(Bucket=BUCKET, Key=key, Body=body)
 
     def start(self) -> None:
-        environment = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_SITE_REGION": REGION}
-        environment |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
-        words = [ROOT / ".deps/minio/bin/minio", "server", "--quiet", "--address", f"127.0.0.1:{self.port}"]
-        self.process = subprocess.Popen([*words, self.folder / "minio"], env={"HOME": str(self.folder), **environment})
-        wait_for(self.is_ready, what="MinIO")
-
-    def is_ready(self) -> bool:
+        environment = {"HOME": str(self.folder), **self.environment}
+        self.process = subprocess.Popen(self.command(), cwd=self.folder, env=environment)
         try:
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            return opener.open(f"http://127.0.0.1:{self.port}/minio/health/cluster", timeout=2).status == 200
-        except (urllib.error.URLError, ConnectionError, TimeoutError):
-            return False
+            wait_for(self.is_ready, 60, type(self).__name__)
+            self.prepare()
+        except Exception:
+            self.stop()
+            raise
 
     def stop(self) -> None:
         self.process.kill()
         self.process.wait()
 
-    close = stop
+    def close(self) -> None:
+        self.stop()
+
+
+def answers(port: int, path: str) -> bool:
+    try:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        return opener.open(f"http://127.0.0.1:{port}{path}", timeout=2).status == 200
+    except (urllib.error.URLError, ConnectionError, TimeoutError):
+        return False
+
+
+class MinIO(RealS3):
+    environment = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_SITE_REGION": REGION}  # noqa: RUF012
+    environment |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
+
+    def command(self) -> list[str]:
+        return [fetched("minio", "minio"), "server", "--quiet", "--address", f"127.0.0.1:{self.port}", "minio"]
+
+    def is_ready(self) -> bool:
+        return answers(self.port, "/minio/health/cluster")
+
+
+class SeaweedFS(RealS3):
+    """A master, a volume server, a filer and the S3 gateway in one process, each with an HTTP and a gRPC port."""
+
+    environment = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}  # noqa: RUF012
+    environment |= {"AWS_EC2_METADATA_DISABLED": "true"}
+
+    def __init__(self, folder: Path):
+        self.ports = {f"{part}.port": free_port() for part in ("master", "volume", "filer")}
+        self.ports |= {f"{part}.port.grpc": free_port() for part in ("master", "volume", "filer", "s3")}
+        super().__init__(folder)
+
+    def command(self) -> list[str]:
+        options = {"ip": "127.0.0.1", "ip.bind": "127.0.0.1", "s3.port": self.port, "s3.port.iceberg": 0, **self.ports}
+        options |= {"master.telemetry": "false", "master.peers": "none", "master.volumeSizeLimitMB": 64}
+        options |= {"dir": self.folder, "volume.max": 32, "volume.minFreeSpace": "10MiB"}
+        options |= {"filer.localSocket": "filer.sock", "s3.localSocket": "s3.sock"}
+        flags = [f"-{name}={value}" for name, value in options.items()]
+        return [fetched("seaweedfs", "weed"), f"-logdir={self.folder}", "server", "-s3", *flags]
+
+    def is_ready(self) -> bool:
+        return answers(self.port, "/healthz")
+
+    def prepare(self) -> None:
+        """Once a volume exists, which the first write causes, writes wait until the master has run for 15 s."""
+        super().prepare()
+        for _ in range(2):
+            self.put("probe", b"probe")
+        self.client.delete_object(Bucket=BUCKET, Key="probe")
+
+    def stop(self) -> None:
+        """No option moves these sockets out of /tmp."""
+        super().stop()
+        for part in ("master", "volume", "filer", "s3"):
+            Path(f"/tmp/seaweedfs-{part}-grpc-{self.ports[f'{part}.port.grpc']}.sock").unlink(missing_ok=True)
