@@ -2,9 +2,12 @@
 
 make bench-servers
 make bench-servers ROWS="mysql redis"
+make bench-servers ROWS=distant    # all rows with a round trip of 20 ms; with MYSQL_PREFIX also MySQL itself
 """
 
 import contextlib
+import functools
+import os
 import statistics
 import subprocess
 import sys
@@ -15,11 +18,12 @@ from typing import Any
 from webhooks import TOOLS, cpu_seconds, publish, receiver
 
 from support.broker import Sluice
+from support.distant_link import DistantLink
 from support.influxdb import InfluxDB
 from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client
-from support.mysql import MariaDB
+from support.mysql import MariaDB, MySQL
 from support.postgres import PASSWORD, Postgres
 from support.redis_server import Redis
 from support.servers import rule_file
@@ -31,6 +35,8 @@ BATCH = 1000
 BATCHED: dict[str, Any] = {"batch": {"max_messages": BATCH}}
 LINE: dict[str, Any] = {"write_syntax": 'flow,client=${clientid} topic="${topic}",payload="${payload}"'}
 SQL = 'SELECT clientid, topic, payload FROM "w/#"'
+# A distant server's backlog, its round trip in seconds, and the rows a second that inserts and upserts should reach.
+DISTANT_ROWS, ROUND_TRIP, DISTANT_AIM = 20_000, 0.02, 2000
 
 
 @contextlib.contextmanager
@@ -161,11 +167,66 @@ def mqtt() -> tuple[float, float]:
             return own, (cpu_seconds(edge.process.pid) - before) / ROWS * 1e6
 
 
+def distant_rate(form: str, server: Any, action: dict[str, Any]) -> tuple[float, float]:
+    """From a backlog, until it is stored or for 15 s. The time includes the login."""
+    with contextlib.closing(DistantLink(server.port, ROUND_TRIP)) as link:
+        with broker(form, server.keys | action | {"server": f"127.0.0.1:{link.port}"}) as node:
+            node.ask("sinks pause", "out")
+            publish(node, "w/%i", DISTANT_ROWS)
+            began = time.monotonic()
+            node.ask("sinks resume", "out")
+            while (found := node.sink("out"))["success"] < DISTANT_ROWS and time.monotonic() - began < 15:
+                time.sleep(0.02)
+            if found["failed"] or found["unaffected"]:
+                sys.exit(f"servers.py: the action has not stored all rows: {found}")
+            return found["success"] / (time.monotonic() - began), DISTANT_AIM
+
+
+def distant_sql(form: str, program: Callable[[], Any], sql: str) -> tuple[float, float]:
+    with contextlib.closing(program()) as server:
+        server.start().sql("CREATE TABLE flow (id varchar(64) PRIMARY KEY, payload text)")
+        return distant_rate(form, server, {"sql": sql})
+
+
+def distant_redis(*command: str) -> tuple[float, float]:
+    with contextlib.closing(Redis()) as server:
+        return distant_rate("redis", server.start(), {"command_template": list(command)})
+
+
+def distant_influxdb() -> tuple[float, float]:
+    """Each write is an upsert."""
+    with contextlib.closing(InfluxDB()) as server:
+        return distant_rate("influxdb", server.start(), LINE)
+
+
+def distant_measures() -> dict[str, Callable[[], tuple[float, float]]]:
+    """An upsert keeps each of the 200 clients' latest payload, and has a placeholder in its update."""
+    insert = "INSERT INTO flow VALUES (${meta.delivery_id}, ${payload})"
+    upsert = "INSERT INTO flow VALUES (${{clientid}}, ${{payload}}) {} payload = ${{payload}}".format
+    databases: list[tuple[str, str, Any, str]] = [
+        ("pgsql", "pgsql", Postgres, "ON CONFLICT (id) DO UPDATE SET"),
+        ("mariadb", "mysql", MariaDB, "ON DUPLICATE KEY UPDATE"),
+    ]
+    if "MYSQL_PREFIX" in os.environ:
+        databases.append(("mysql", "mysql", MySQL, "ON DUPLICATE KEY UPDATE"))
+    measures: dict[str, Callable[[], tuple[float, float]]] = {}
+    for name, form, program, clause in databases:
+        measures[f"{name}-insert"] = functools.partial(distant_sql, form, program, insert)
+        measures[f"{name}-upsert"] = functools.partial(distant_sql, form, program, upsert(clause))
+    measures["redis-insert"] = functools.partial(distant_redis, "RPUSH", "flow", "${payload}")
+    measures["redis-upsert"] = functools.partial(distant_redis, "HSET", "flow", "${clientid}", "${payload}")
+    return measures | {"influxdb-insert": distant_influxdb}
+
+
 def report(measure: Callable[[], tuple[float, float]], form: str) -> None:
     own, reference = map(statistics.median, zip(*(measure() for _ in range(RUNS)), strict=True))
     print(form.format(own, reference) + f"; ratio {own / reference:.2f}", flush=True)
 
 
+DISTANT = {
+    f"distant-{name}": (measure, name + " at a round trip of 20 ms: {:,.0f} rows/s; aim: {:,.0f}")
+    for name, measure in distant_measures().items()
+}
 MEASURES = {
     "pgsql": (postgres, "PostgreSQL: {:,.0f} rows/s; bare pipelined libpq: {:,.0f}"),
     "mysql": (mysql, "MySQL: {:,.0f} rows/s; bare multi-row INSERT with libmariadb: {:,.0f}"),
@@ -174,12 +235,14 @@ MEASURES = {
     "line-protocol": (line_protocol, "The same to one receiver: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
     "kafka": (kafka, "Kafka: {:.1f} µs of CPU per row; batched webhook: {:.1f}"),
     "mqtt": (mqtt, "MQTT bridge: {:.1f} µs of CPU per message; Mosquitto's bridge: {:.1f}"),
+    **DISTANT,
 }
 
 
 def main(names: list[str]) -> None:
+    names = [row for name in names for row in (DISTANT if name == "distant" else [name])]
     if unknown := set(names) - set(MEASURES):
-        sys.exit(f"servers.py: unknown row {', '.join(sorted(unknown))}; choose from {', '.join(MEASURES)}")
+        sys.exit(f"servers.py: unknown row {', '.join(sorted(unknown))}; choose from distant, {', '.join(MEASURES)}")
     for name in names or MEASURES:
         report(*MEASURES[name])
 
