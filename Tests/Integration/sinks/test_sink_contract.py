@@ -205,8 +205,7 @@ def test_rows_without_effect_are_counted_and_raise_an_alarm(start, client, subje
 def test_confirmed_rows_count_at_once_and_no_interruption_repeats_them(start, client, subject, interruption):
     subject.confirm_in_parts()
     link = DistantLink(subject.port)
-    keys, bad = subject.through(link), subject.poison
-    broker = start(**keys)
+    broker, bad = start(**subject.through(link)), subject.poison
     link.hold_when(subject.confirmed_rows)
     queue(broker, subject, (client(broker), "in/a", [*numbers(0, 40), bad, *numbers(40, 80), bad, *numbers(80, 120)]))
     wait_for(lambda: link.is_holding, what="a request after the first confirmation")
@@ -218,14 +217,15 @@ def test_confirmed_rows_count_at_once_and_no_interruption_repeats_them(start, cl
     confirmed = wait_for(counted, what=lambda: f"success={len(subject.confirmed_rows())}: {broker.sink(subject.sink)}")
     assert len(confirmed) < 120
     if interruption == "edit":
-        broker.write_rules("out.yaml", subject.rules(timeout={"total": "40s"}, **keys)["out.yaml"])
+        # An edit waits 10 s for the held request, but only one if it changes the address.
+        broker.write_rules("out.yaml", subject.rules(**subject.through(DistantLink(subject.port)))["out.yaml"])
         broker.ask("rules reload")
-        link.reset()
     else:
         broker.terminate()
-        link.reset()
+        link.reopen()
         broker.start()
     assert len(letters(broker, 2)) == 2
+    wait_for(lambda: "119" in subject.confirmed_rows(), what="the last row")
     wait_for_counters(broker, subject.sink, queuing=0, inflight=0)
     arrivals = Counter(subject.confirmed_rows())
     assert list(arrivals) == numbers(0, 120)

@@ -13,11 +13,9 @@ class Connection(socketserver.BaseRequestHandler):
     server: "DistantLink"
 
     def handle(self) -> None:
-        link = self.server
         # The round trip of the last request that the server has received.
         self.trip = 0
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", link.upstream)) as upstream:
-            link.sockets += [self.request, upstream]
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.server.upstream)) as upstream:
             answers = threading.Thread(target=self.carry, args=(upstream, self.request), daemon=True)
             answers.start()
             self.carry(self.request, upstream)
@@ -35,17 +33,17 @@ class Connection(socketserver.BaseRequestHandler):
         sender.join()
 
     def deliver(self, parts: queue.SimpleQueue, writer: socket.socket) -> None:
-        link = self.server
+        link, is_held = self.server, False
         with contextlib.suppress(OSError):
             writer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             for due, trip, data in iter(parts.get, None):
                 time.sleep(max(0, due - time.monotonic()))
                 if writer is self.request:
                     link.trips = max(link.trips, trip)
-                elif link.admits_request():
-                    self.trip = trip
+                elif is_held := is_held or not link.admits_request():
+                    continue
                 else:
-                    return
+                    self.trip = trip
                 writer.sendall(data)
             writer.shutdown(socket.SHUT_WR)
 
@@ -65,7 +63,6 @@ class DistantLink(socketserver.ThreadingTCPServer):
         self.upstream, self.round_trip, self.port = upstream, round_trip, self.server_address[1]
         self.trips = 0
         self.is_holding = False
-        self.sockets: list[socket.socket] = []
         self._condition: Callable[[], object] = lambda: False
         self._lock = threading.Lock()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -79,16 +76,11 @@ class DistantLink(socketserver.ThreadingTCPServer):
             self.is_holding = self.is_holding or bool(self._condition())
             return not self.is_holding
 
-    def reset(self) -> None:
-        """Ends all connections, with the requests that it holds. New connections pass."""
+    def reopen(self) -> None:
+        """A connection whose request was held stays silent."""
         with self._lock:
-            sockets, self.sockets = self.sockets, []
-            for end in sockets:
-                with contextlib.suppress(OSError):
-                    end.shutdown(socket.SHUT_RDWR)
             self._condition, self.is_holding = lambda: False, False
 
     def close(self) -> None:
         self.shutdown()
-        self.reset()
         self.server_close()
