@@ -4,9 +4,11 @@ import HTTPClient
 
 /// A bucket in memory. A crash may come before an object is stored, or before the answer arrives.
 final class MemoryBucket: ObjectStorage {
-    private(set) var objects: [String: (bytes: [UInt8], sha256: String)] = [:]
+    var objects: [String: (bytes: [UInt8], sha256: String)] = [:]
     private(set) var fetchedBytes = 0
     private(set) var reads = 0
+    /// Makes a listing faulty: it gets the keys after a marker, and returns those that are listed.
+    var listed: (_ keys: [String], _ marker: String) -> [String] = { keys, _ in keys }
 
     static func target(prefix: String = "p/") throws -> UploadTarget {
         let url = "http://127.0.0.1:9/bucket"
@@ -27,9 +29,9 @@ final class MemoryBucket: ObjectStorage {
     }
 
     func read(_ key: String, _ range: Range<Int>) throws(ArchiveError) -> [UInt8] {
+        reads += 1
         guard let bytes = objects[key]?.bytes else { throw ArchiveError("no such key", code: ENOENT) }
         fetchedBytes += range.count
-        reads += 1
         return Array(bytes[range])
     }
 
@@ -37,8 +39,8 @@ final class MemoryBucket: ObjectStorage {
     func list(prefix: String, after key: String, token: String?) -> (objects: [(key: String, size: Int)], next: String?)
     {
         guard let token else { return ([], key) }
-        let found = objects.filter { $0.key.hasPrefix(prefix) && $0.key > token }.sorted { $0.key < $1.key }
-        return (found.prefix(3).map { ($0.key, $0.value.bytes.count) }, found.count > 3 ? found[2].key : nil)
+        let found = listed(objects.keys.filter { $0.hasPrefix(prefix) && $0 > key }.sorted(), key).filter { $0 > token }
+        return (found.prefix(3).map { ($0, objects[$0]?.bytes.count ?? 0) }, found.count > 3 ? found[2] : nil)
     }
 
     /// A search of the node's files and the objects.

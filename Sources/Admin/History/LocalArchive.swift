@@ -145,12 +145,20 @@ final class LocalArchive: Sendable {
     }
 
     func objects(of archive: String, in target: UploadTarget, for filter: ArchiveFilter, token: Int)
-        -> Result<[FileEntry], ArchiveError>
+        throws(ArchiveError) -> [FileEntry]
     {
-        Result { () throws(ArchiveError) in
-            try listings.files(of: archive, in: target, for: filter, token: token) { () throws(ArchiveError) in
-                try connect(target)
-            }
+        try listings.files(of: archive, in: target, for: filter, token: token) { () throws(ArchiveError) in
+            try connect(target)
+        }
+    }
+
+    func unlistedObjects(
+        of archive: String, in target: UploadTarget, for filter: ArchiveFilter, _ coverage: SearchCoverage
+    )
+        throws(ArchiveError) -> [FileEntry]
+    {
+        try listings.unlistedFiles(of: archive, in: target, for: filter, coverage) { () throws(ArchiveError) in
+            try connect(target)
         }
     }
 

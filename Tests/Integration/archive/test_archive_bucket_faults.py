@@ -176,3 +176,26 @@ def test_a_silent_bucket_does_not_cost_a_timeout_for_each_object(sluice, client,
     found, code, errors = search(broker)
     assert (found, code, len(s3.requests)) == ([], 1, 3)
     assert "the uploaded files of flow cannot be read" in errors
+
+
+def test_every_page_reads_the_objects_that_a_listing_omits(sluice, client, s3):
+    broker = sluice(rules=uploading(s3.port, **OFFLOAD), env=ENVIRONMENT)
+    write_files(broker, client(broker), range(4))
+    wait_for(lambda: len(row_keys(s3)) == 4 and not finished_files(folder(broker)))
+    s3.unlisted = set(row_keys(s3)[1:])
+    first = command(broker, "archive", "query", "--limit", "1")
+    cursor = first.stderr.split("--cursor ")[1].split()[0]
+
+    def rest() -> tuple[list[str], int, str]:
+        broker.terminate()
+        broker.start()
+        result = command(broker, "archive", "query", "--cursor", cursor, check=False)
+        return [row["payload"] for row in parse(result.stdout)], result.returncode, result.stderr
+
+    assert rest()[:2] == (["1", "2", "3"], 0)
+    s3.fault = lambda _, key: (500, "InternalError") if key else None
+    assert rest()[:2] == ([], 1)
+    s3.fault = lambda *_: None
+    del s3.stored[row_keys(s3)[2]]
+    payloads, code, errors = rest()
+    assert (payloads, code, errors.count("lifecycle rule")) == (["1", "3"], 0, 1)

@@ -124,6 +124,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         store = self.server.store
         after = base64.b64decode(query.get("continuation-token", "")).decode() or query.get("start-after", "")
         keys = [key for key in sorted(store.stored) if key.startswith(query["prefix"]) and key > after]
+        keys = [key for key in keys if key not in store.unlisted]
         page = keys[: store.page_size]
         parts = [
             f"<Contents><Key>{escape(k)}</Key><Size>{len(body)}</Size><ETag>{entity_tag(body)}</ETag></Contents>"
@@ -153,6 +154,7 @@ class SmallS3:
         self.fault: Callable[[Handler, str], tuple | str | None] = lambda request, key: None
         self.requests: list[tuple[str, str]] = []
         self.has_conditions = True
+        self.unlisted: set[str] = set()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.store, self.port = self, self.server.server_address[1]
         threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()

@@ -88,6 +88,7 @@ struct ArchiveInventory {
         coverage.hasSilentNodes = !silent.isEmpty
         if request.checksFiles == true {
             coverage.files = (reports + absent).flatMap(\.files) + parts.flatMap { $0.nearby ?? [] }
+            coverage.listedFilter = filter
         }
         let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))
         if silent.isEmpty { try Self.check(filter.archive, among: known) }
@@ -164,17 +165,23 @@ struct ArchiveInventory {
     /// Whether the query reaches back to that time.
     private func reaches(_ time: Int64) -> Bool { time > 0 && time >= filter.publishedAt ?? filter.since ?? .min }
 
+    private mutating func add(_ found: [FileEntry]) {
+        objects += found.filter(filter.mayMatch)
+        coverage.files? += found
+    }
+
     private mutating func listObjects(of archive: String, _ plane: ControlPlane) {
         guard let target = settings[archive]?.upload else { return }
         let token = reports.map { "\($0.instance) \($0.archives[archive]?.offloads ?? 0)" }.hashValue
         let wanted = coverage.files == nil ? filter : CoverageRequest(filter).fileFilter
-        switch plane.archive.objects(of: archive, in: target, for: wanted, token: token) {
-        case .success(let found):
-            objects += found.filter(filter.mayMatch)
-            coverage.files? += found
+        do throws(ArchiveError) {
+            let found = try plane.archive.objects(of: archive, in: target, for: wanted, token: token)
+            add(found)
+            let unlisted = try plane.archive.unlistedObjects(of: archive, in: target, for: filter, coverage)
+            if !unlisted.isEmpty { add(Array(Set(unlisted).subtracting(found))) }
             coverage.buckets[archive] = .listed(target)
             listed.insert(archive)
-        case .failure(let error):
+        } catch {
             coverage.buckets[archive] = .failed
             let sentence = "the uploaded files of \(archive) cannot be listed: \(error)"
             // Otherwise the nodes still have all that they have uploaded of the period.

@@ -93,9 +93,9 @@ struct ClusterSearch {
     ) throws -> (value: Value, found: ArchivePages) {
         try plane.rules.editor.requireAllNodes(know: wanted.filter.version)
         var wanted = wanted
-        // Only a first page lists the files of the whole period.
-        wanted.checksFiles =
-            wanted.settles && listsObjects && (wanted.filter.series != .trace || wanted.filter.id == nil)
+        // Each page may get another listing of a bucket. For local files, the check of the first page suffices.
+        let isFirst = wanted.settles && (wanted.filter.series != .trace || wanted.filter.id == nil)
+        wanted.checksFiles = listsObjects && (isFirst || !plane.archive.uploadTargets.isEmpty)
         wanted.findsDelayed = wanted.settles
         var avoided: Set<QueryPlan.Source> = []
         var excluded: Set<String> = []

@@ -98,7 +98,14 @@ package struct CoverageGap: Sendable, Hashable, Codable {
     }
 
     /// Whether both are the same gap, as two pages of a search may report it.
-    package func isSame(as other: CoverageGap) -> Bool { kind == other.kind && since == other.since }
+    package func isSame(as other: CoverageGap) -> Bool {
+        // A later page sees only the rest of a series of deleted files.
+        kind == other.kind && (since == other.since || cause == .deleted && nodes == other.nodes && lies(in: other))
+    }
+
+    private func lies(in other: CoverageGap) -> Bool {
+        since ?? .min >= other.since ?? .min && until ?? .max <= other.until ?? .max
+    }
 
     /// Equal for the gaps that can be merged.
     var kind: [String?] { [cause.rawValue, archive, event, topic, recorded?.joined(separator: "\0"), detail] }

@@ -9,6 +9,21 @@ package struct FileLedger: Sendable, Hashable, Codable {
         var last: UInt32
         var earliest: Int64
         var latest: Int64
+        /// Of a run of one finished file: its size, and the seconds from `earliest` to the time in its name, unless 0.
+        var bytes: Int?
+        var offset: Int16?
+
+        init(_ entry: FileEntry) {
+            let start = entry.name.start
+            first = UInt32(clamping: entry.name.number)
+            last = first
+            // A file is finished at the next full hour at the latest.
+            (earliest, latest) = (start, FileLedger.endOfHour(entry))
+            guard entry.rows != nil else { return }
+            (earliest, latest) = (FileLedger.earliest(of: entry), max(entry.latest, start))
+            bytes = entry.bytes
+            if case let seconds = start / 1000 - earliest / 1000, seconds != 0 { offset = Int16(clamping: seconds) }
+        }
 
         func has(_ name: ArchiveFileName) -> Bool {
             // A new data directory begins with the same numbers again.
@@ -18,6 +33,15 @@ package struct FileLedger: Sendable, Hashable, Codable {
         func isContinued(by next: Run) -> Bool {
             Int(last) + 1 == next.first && (0...1).contains(next.earliest / day - latest / day)
         }
+    }
+
+    /// Consecutive files of one run that are missing.
+    struct Hole {
+        let gap: CoverageGap
+        /// Of the first file.
+        let number: Int
+        /// The time in its name and its size, if the ledger has them.
+        let file: (start: Int64, bytes: Int)?
     }
 
     /// By how much the listing for ``missing(in:among:)`` must exceed the period on both sides.
@@ -37,15 +61,8 @@ package struct FileLedger: Sendable, Hashable, Codable {
     /// - Parameter files: the node's own, which need not be new.
     package mutating func add(_ files: [FileEntry]) {
         for entry in files.sorted(by: { $0.name.number < $1.name.number }) where entry.name.number > floor {
-            let number = UInt32(clamping: entry.name.number)
-            // A file is finished at the next full hour at the latest.
-            let run =
-                entry.rows == nil
-                ? Run(first: number, last: number, earliest: entry.name.start, latest: Self.endOfHour(entry))
-                : Run(
-                    first: number, last: number, earliest: Self.earliest(of: entry),
-                    latest: max(entry.latest, entry.name.start))
-            if number > runs.last?.last ?? 0 {
+            let run = Run(entry)
+            if run.first > runs.last?.last ?? 0 {
                 if entry.rows ?? entry.length > 0 {
                     let previous = runs.last.map { Int($0.last) }
                     append(run, hasPredecessor: files.contains { $0.name.number == previous })
@@ -79,6 +96,7 @@ package struct FileLedger: Sendable, Hashable, Codable {
         }
         let next = runs.remove(at: index + 1)
         runs[index].last = next.last
+        (runs[index].bytes, runs[index].offset) = (nil, nil)
         runs[index].earliest = min(runs[index].earliest, next.earliest)
         runs[index].latest = max(runs[index].latest, next.latest)
     }
@@ -99,15 +117,31 @@ package struct FileLedger: Sendable, Hashable, Codable {
 
     /// - Parameter present: the node's files wherever they are, at least of the period with its ``margin``.
     package func missing(in period: Range<Int64>, among present: [FileEntry]) -> [CoverageGap] {
+        holes(in: period, among: present).map(\.gap).reduce(into: []) { joined, gap in
+            // Adjacent files make one gap.
+            if let end = joined.last?.until,
+                !present.contains(where: { ($0.name.start + 1000 > end) && $0.name.start < gap.since ?? 0 })
+            {
+                joined[joined.count - 1].merge(gap)
+            } else {
+                joined.append(gap)
+            }
+        }
+    }
+
+    func holes(in period: Range<Int64>, among present: [FileEntry]) -> [Hole] {
         let sorted = present.sorted { ($0.name.number, $1.rows ?? -1) < ($1.name.number, $0.rows ?? -1) }
-        var gaps: [CoverageGap] = []
+        var holes: [Hole] = []
         // A report from another node may hold any numbers.
         for run in runs where (0..<1 << 48).contains(run.earliest) && (run.earliest..<1 << 48).contains(run.latest) {
             var next = (number: Int(run.first), since: run.earliest)
+            let start = run.earliest + 1000 * Int64(run.offset ?? 0)
+            let file = run.bytes.flatMap { (1..<1 << 48).contains($0) ? (start, $0) : nil }
             func noteMissing(before number: Int, until: Int64) {
                 guard number > next.number else { return }
-                gaps.append(
-                    CoverageGap(.deleted, since: min(next.since, until - 1), until: until, count: number - next.number))
+                let gap = CoverageGap(
+                    .deleted, since: min(next.since, until - 1), until: until, count: number - next.number)
+                if gap.overlaps(period) { holes.append(Hole(gap: gap, number: next.number, file: file)) }
             }
             for entry in sorted where run.has(entry.name) && entry.name.number >= next.number {
                 // Of an object, only the second of its first row is known.
@@ -117,15 +151,6 @@ package struct FileLedger: Sendable, Hashable, Codable {
             }
             noteMissing(before: Int(run.last) + 1, until: run.latest + 1)
         }
-        return gaps.filter { $0.overlaps(period) }.reduce(into: []) { joined, gap in
-            // Adjacent files make one gap.
-            if let end = joined.last?.until,
-                !sorted.contains(where: { ($0.name.start + 1000 > end) && $0.name.start < gap.since ?? 0 })
-            {
-                joined[joined.count - 1].merge(gap)
-            } else {
-                joined.append(gap)
-            }
-        }
+        return holes
     }
 }

@@ -12,10 +12,38 @@ package final class ObjectListings: Sendable {
         var hasExpired: Bool { .now - fetchedAt > .seconds(60) }
     }
 
+    /// The keys after one and before another.
+    private struct KeyRange: Hashable {
+        let prefix: String
+        var after: String
+        var end: String
+
+        /// SeaweedFS compares `start-after` with a folder's name without its slash, and so omits the folder that it names.
+        /// Both bounds therefore lie between the folders of two days.
+        init(of archive: String, in target: UploadTarget, for filter: ArchiveFilter) {
+            prefix = target.prefix + ArchiveFileName.encoded(archive) + (filter.series ?? .rows).subfolder + "/date="
+            let start = min(filter.period.earliest, filter.period.latest)
+            let day = ArchiveFileName.day
+            after = start < day ? prefix : prefix + ArchiveFileName.date(start - day) + Self.endOfDay
+            end = prefix + filter.dates.upperBound + Self.endOfDay
+        }
+
+        /// It sorts after the slash that follows a date.
+        static let endOfDay = "z"
+    }
+
+    private struct Lookup: Hashable {
+        let place: Int64
+        let range: KeyRange
+        let isByKey: Bool
+    }
+
     private static let maxListings = 16
+    private static let maxLookups = 4096
     package static let maxObjects = 200_000
 
     private let listings = Mutex<[Listing]>([])
+    private let lookups = Mutex<[Lookup: (files: [FileEntry], expiry: ContinuousClock.Instant)]>([:])
 
     package init() {}
 
@@ -27,30 +55,73 @@ package final class ObjectListings: Sendable {
         of archive: String, in target: UploadTarget, for filter: ArchiveFilter, token: Int,
         connect: () throws(ArchiveError) -> any ObjectStorage
     ) throws(ArchiveError) -> [FileEntry] {
-        let prefix = target.prefix + ArchiveFileName.encoded(archive) + (filter.series ?? .rows).subfolder + "/date="
-        let place = "\(target.marker) \(prefix)"
+        let range = KeyRange(of: archive, in: target, for: filter)
+        let place = "\(target.marker) \(range.prefix)"
         let dates = filter.dates
         let known = listings.withLock { listings in
             listings.removeAll(where: \.hasExpired)
             return listings.last { $0.place == place && $0.token == token && $0.dates.contains(dates) }
         }
         if let known, target.isEnabled { return known.files.filter(filter.mayMatch) }
-        let files = try Self.fetch(prefix, dates, target, try connect())
+        let files = try Self.fetch(range, target, try connect())
         let listing = Listing(place: place, dates: dates, token: token, fetchedAt: .now, files: files)
         listings.withLock { $0 = ($0 + [listing]).suffix(Self.maxListings) }
         return files.filter(filter.mayMatch)
     }
 
-    private static func fetch(
-        _ prefix: String, _ dates: ClosedRange<String>, _ target: UploadTarget, _ storage: any ObjectStorage
+    /// The objects that ``files(of:in:for:token:connect:)`` has omitted, although the nodes know that they have written them.
+    /// - Parameter coverage: with the listed objects among its files.
+    /// - Returns: maybe also listed objects, and some twice.
+    package func unlistedFiles(
+        of archive: String, in target: UploadTarget, for filter: ArchiveFilter, _ coverage: SearchCoverage,
+        connect: () throws(ArchiveError) -> any ObjectStorage
     ) throws(ArchiveError) -> [FileEntry] {
+        let listed = KeyRange(of: archive, in: target, for: CoverageRequest(filter).fileFilter)
+        var found: [FileEntry] = []
+        var tried: Set<UnlistedFiles> = []
+        var storage: (any ObjectStorage)?
+        // A listing that is cut short again leaves a smaller hole.
+        while case let holes = coverage.unlistedFiles(of: archive, for: filter, besides: found).filter({
+            tried.insert($0).inserted
+        }), !holes.isEmpty {
+            for hole in holes {
+                var range = listed
+                range.after = max(listed.after, String(target.key(of: hole.name).dropLast(hole.bytes == nil ? 0 : 1)))
+                range.end = min(listed.end, listed.prefix + hole.lastDate + KeyRange.endOfDay)
+                let lookup = Lookup(place: target.place, range: range, isByKey: hole.bytes != nil)
+                found += try remembered(lookup) { () throws(ArchiveError) in
+                    let bucket = if let storage { storage } else { try connect() }
+                    storage = bucket
+                    if let files = try hole.probe(target, bucket) { return files }
+                    return try Self.fetch(range, target, bucket)
+                }
+            }
+        }
+        return found
+    }
+
+    /// An expired object stays missing, so its key is asked for less often.
+    private func remembered(_ lookup: Lookup, _ find: () throws(ArchiveError) -> [FileEntry]) throws(ArchiveError)
+        -> [FileEntry]
+    {
+        if let known = lookups.withLock({ $0[lookup] }), .now < known.expiry { return known.files }
+        let files = try find()
+        lookups.withLock { lookups in
+            lookups = lookups.count < Self.maxLookups ? lookups.filter { .now < $0.value.expiry } : [:]
+            lookups[lookup] = (files, .now + .seconds(files.isEmpty && lookup.isByKey ? 600 : 60))
+        }
+        return files
+    }
+
+    private static func fetch(_ range: KeyRange, _ target: UploadTarget, _ storage: any ObjectStorage)
+        throws(ArchiveError) -> [FileEntry]
+    {
         var files: [FileEntry] = []
         var token: String?
-        // A tilde follows the slash after a date.
-        let end = prefix + dates.upperBound + "~"
+        let end = range.end
         var count = 0
         while true {
-            let page = try storage.list(prefix: prefix, after: prefix + dates.lowerBound, token: token)
+            let page = try storage.list(prefix: range.prefix, after: range.after, token: token)
             for (key, size) in page.objects where key < end {
                 guard let name = target.name(ofKey: key), (0..<1 << 48).contains(size) else { continue }
                 files.append(FileEntry(object: name, bytes: size))

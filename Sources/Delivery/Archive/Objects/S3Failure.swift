@@ -72,6 +72,7 @@ struct S3Failure: Error {
     var error: ArchiveError {
         switch kind {
         case .missing: ArchiveError(reason, code: ENOENT)
+        case .object where status == 403 || status == 404: ArchiveError(reason, code: EACCES)
         case .object, .transient: ArchiveError(reason)
         case .bucket, .unreachable: ArchiveError(ofBucket: reason)
         }

@@ -13,6 +13,8 @@ package struct SearchCoverage {
     package var buckets: [String: Bucket] = [:]
     /// The files on all disks and in all buckets, for ``CoverageRequest/fileFilter``; nil to check no files.
     package var files: [FileEntry]?
+    /// The filter that ``files`` were listed for, which for a later page is narrower than that of the search.
+    package var listedFilter: ArchiveFilter?
     /// Whether files may be on members that have not answered.
     package var hasSilentNodes = false
     /// Of a folder: why records could not be read.
@@ -68,7 +70,8 @@ package struct SearchCoverage {
     package func check(_ filter: ArchiveFilter) -> CoverageCheck {
         let period = CoverageRequest(filter).period
         let nodes = (running.map { ($0, false) } + absent.map { ($0, true) }).compactMap { report, isAbsent in
-            let records = records(of: report, isAbsent: isAbsent, filter, period)
+            let records = records(
+                of: report, isAbsent: isAbsent, filter, CoverageRequest(listedFilter ?? filter).period)
             return records.isEmpty
                 ? nil : CoverageCheck.Node(report.node, records: records, end: isAbsent ? report.time : nil)
         }
@@ -83,6 +86,26 @@ package struct SearchCoverage {
                 gap.archive = record.archive
                 gap.nodes = running.count + absent.count > 1 ? [record.node] : nil
                 return gap
+            }
+        }
+    }
+
+    /// The files of a search that the nodes have written, and that are neither on a running node nor among the objects so far.
+    package func unlistedFiles(of archive: String, for filter: ArchiveFilter, besides found: [FileEntry])
+        -> [UnlistedFiles]
+    {
+        guard let files else { return [] }
+        let series = filter.series ?? .rows
+        let offline = Set(absent.flatMap(\.files))
+        let present = (files + found).filter {
+            $0.name.archive == archive && $0.name.series == series && !offline.contains($0)
+        }
+        let start = min(max(0, filter.period.earliest), 1 << 48)
+        let period = start..<max(start + 1, filter.until ?? .max)
+        let records = (running + absent).flatMap { $0.coverage ?? [] }.filter { $0.archive == archive }
+        return records.flatMap { record in
+            record[series].holes(in: period, among: present.filter { $0.name.node == record.node }).compactMap {
+                UnlistedFiles($0, of: record, series)
             }
         }
     }
