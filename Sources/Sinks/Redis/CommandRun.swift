@@ -10,7 +10,7 @@ import RowQueue
 /// Without transactions a round has at most one row of each order key, and a refusal ends the run.
 final class CommandRun {
     /// The rows whose commands have succeeded, until the writer confirms them.
-    var stored: [Int] = []
+    var stored: [(row: Int, isUnaffected: Bool)] = []
     /// Why the rows without a result have to wait.
     private(set) var failure: ServerError?
     /// Whether the command has succeeded, in this run or an earlier one.
@@ -90,7 +90,7 @@ final class CommandRun {
         } else if let refusal = reply.refusal {
             note(refusal, isQueuing ? .queued : .alone, of: position)
         } else if !isQueuing {
-            stored.append(position)
+            note(reply.values[0], of: position)
             hasStoredRow = true
         }
     }
@@ -107,8 +107,12 @@ final class CommandRun {
         }
         hasStoredRow = hasStoredRow || reply.values.dropFirst().contains { $0.kind != .error }
         for (row, result) in zip(round, reply.values.dropFirst()) {
-            if let refusal = reply.refusal(result) { note(refusal, .executed, of: row) } else { stored.append(row) }
+            if let refusal = reply.refusal(result) { note(refusal, .executed, of: row) } else { note(result, of: row) }
         }
+    }
+
+    private func note(_ result: RedisReply.Value, of row: Int) {
+        stored.append((row, renderer.command.replyWithoutEffect?.matches(result) == true))
     }
 
     private func note(_ refusal: RedisRefusal, _ stage: RedisErrors.Stage, of row: Int?) {

@@ -32,6 +32,7 @@ struct CommandTemplate: Sendable {
     let pairs: Range<Int>
     /// For each item that is one whole output of the rule, that output. It may be a result of `map_to_redis_hset_args`.
     let outputs: [String?]
+    let replyWithoutEffect: ReplyWithoutEffect?
 
     /// Whether an error about a number may be one about the key's value.
     var readsStoredNumber: Bool { name.hasPrefix("INCR") || name.hasPrefix("DECR") }
@@ -56,6 +57,7 @@ struct CommandTemplate: Sendable {
         self.pairs = pairs
         hasLiteralKeys = literalCount >= min(keysEnd, items.count)
         outputs = templates.map(Self.output)
+        replyWithoutEffect = ReplyWithoutEffect(items)
     }
 
     /// Whether Redis reads the item as an integer.

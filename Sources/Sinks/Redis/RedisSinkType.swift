@@ -74,6 +74,7 @@ struct RedisSinkType: SinkType {
             let replicaWait = waits ? ReplicaWait(timeout: timeout, setAlarm: report) : nil
             return RedisWriter(server, renderer, keepsOrder: keepsOrder, replicaWait, timeouts, poller, logger)
         }
+        definition.worker.reportsUnaffectedRows = !action.values[SQLFields.allowUnaffected]
         // The rows for a forbidden key hold up no others.
         if renderer.command.hasOneKey, !renderer.command.hasLiteralKeys {
             definition.worker.stream = { row in
@@ -129,5 +130,5 @@ private enum RedisActionFields {
     static let waitsForReplicas = Field(
         "wait_for_replicas", .bool, default: true, hotReload: true,
         doc: "With Sentinel, a row is delivered only when the working replicas have it.")
-    static let action = ServerFields.action("redis", [parameters, waitsForReplicas])
+    static let action = ServerFields.action("redis", [parameters, waitsForReplicas, SQLFields.allowUnaffected])
 }

@@ -156,7 +156,7 @@ final class RedisWriter: ServerConnection {
     }
 
     private func confirm(_ run: CommandRun, _ transfer: Transfer) {
-        for row in run.stored { transfer.confirm(row) }
+        for (row, isUnaffected) in run.stored { transfer.confirm(row, isUnaffected: isUnaffected) }
         run.stored.removeAll(keepingCapacity: true)
     }
 

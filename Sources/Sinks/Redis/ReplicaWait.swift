@@ -16,7 +16,8 @@ final class ReplicaWait {
     /// Why the last wait has failed. No further row is sent meanwhile.
     private(set) var lag: String?
     /// The rows of failed transfers that the primary has. Once there is no ``lag``, the replicas have them too.
-    private var written: Set<DeliveryID> = []
+    /// True for a row without effect.
+    private var written: [DeliveryID: Bool] = [:]
     /// Of one `WAIT`, in milliseconds.
     private let timeout: Int64
     private let setAlarm: (String?) -> Void
@@ -35,22 +36,25 @@ final class ReplicaWait {
     /// The connection has ended, and the next one may reach another primary.
     func cancel() {
         pending = nil
-        if lag.take() != nil { written = [] }
+        if lag.take() != nil { written = [:] }
     }
 
     /// - Parameter rows: of the transfer that fails for the ``lag``.
-    func remember(_ rows: [Int], of transfer: Transfer) {
-        if written.count > Self.maxLeftOver { written = [] }
-        written.formUnion(rows.lazy.map { transfer.rows[$0].id })
+    func remember(_ rows: [(row: Int, isUnaffected: Bool)], of transfer: Transfer) {
+        if written.count > Self.maxLeftOver { written = [:] }
+        for (row, isUnaffected) in rows { written[transfer.rows[row].id] = isUnaffected }
     }
 
     /// - Returns: whether the transfer has any of the remembered rows.
     func confirmRemembered(in transfer: Transfer) -> Bool {
         assert(lag == nil, "The replicas have the rows.")
         guard !written.isEmpty else { return false }
-        let rows = transfer.rows.indices.filter { written.remove(transfer.rows[$0].id) != nil }
-        for row in rows { transfer.confirm(row) }
-        return !rows.isEmpty
+        let count = written.count
+        for (row, frame) in transfer.rows.enumerated() {
+            guard let isUnaffected = written.removeValue(forKey: frame.id) else { continue }
+            transfer.confirm(row, isUnaffected: isUnaffected)
+        }
+        return written.count < count
     }
 
     /// - Parameter replicas: see ``RedisPrimary/replicas``.

@@ -96,6 +96,8 @@ final class Transfer: @unchecked Sendable {
     let rows: [RowFrame]
     /// The server is to judge the rows as always, and then to roll them back.
     let isTrial: Bool
+    /// Whether an unaffected row is written like any other, and so shows that the server takes rows.
+    var storesUnaffectedRows = false
     private(set) var isConfirmed: [Bool]
     /// Of single rows: a `permanent` or an `obstructed` verdict.
     private(set) var errors: [Int: ServerError] = [:]
@@ -120,6 +122,10 @@ final class Transfer: @unchecked Sendable {
     func confirm(_ row: Int, as remark: RowRemark) {
         isConfirmed[row] = true
         remarks[row] = remark
+    }
+
+    func confirm(_ row: Int, isUnaffected: Bool) {
+        if isUnaffected { confirm(row, as: .unaffected) } else { confirm(row) }
     }
 
     func hasResult(_ row: Int) -> Bool { isConfirmed[row] || errors[row] != nil }

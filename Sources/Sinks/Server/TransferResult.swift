@@ -20,7 +20,9 @@ struct TransferResult {
     init(_ transfer: Transfer, _ error: ServerError?, rows: [Int]) {
         confirmed = rows
         remarks = transfer.remarks.map { (rows[$0.key], $0.value) }
-        lastSuccess = rows.indices.last { transfer.isConfirmed[$0] && transfer.remarks[$0] == nil }.map { rows[$0] }
+        lastSuccess = rows.indices.last {
+            transfer.isConfirmed[$0] && (transfer.storesUnaffectedRows || transfer.remarks[$0] == nil)
+        }.map { rows[$0] }
         guard transfer.isConfirmed.contains(false) else { return }
         confirmed = rows.indices.filter { transfer.isConfirmed[$0] }.map { rows[$0] }
         for (index, row) in rows.enumerated() where !transfer.isConfirmed[index] {

@@ -81,6 +81,20 @@ def test_each_item_is_one_argument_whatever_it_holds(start, client, server, clos
     assert stored == {b"raw": payload, b"n": b"9007199254740993", b"gone": b"undefined", b"": b"a b"}
 
 
+def test_commands_that_write_nothing_are_counted_and_raise_an_alarm(start, client):
+    broker = start(
+        first=["SET", "first", "${payload}", "NX"],
+        allowed={"command_template": ["PUBLISH", "channel", "${payload}"], "allow_unaffected": True},
+        updated=["HSET", "hash", "field", "${payload}"],
+    )
+    publisher = client(broker)
+    for name, unaffected in (("allowed", 20), ("updated", 0), ("first", 19)):
+        publish_as_one_batch(broker, publisher, name, numbers(20))
+        wait_for_counters(broker, sink(name), success=20, unaffected=unaffected)
+    wait_for_alarm(broker, f"rows_unaffected:{sink('first')}")
+    assert sum("rows_unaffected" in alarm["name"] for alarm in broker.ask("alarms activated")) == 1
+
+
 def test_lists_and_floats_are_stored_as_json(start, client, reader):
     broker = start(list=["RPUSH", "list", "${payload.v}", '{"v": ${payload.v}, "s": "${$}${hex:topic}"}'])
     values = [[72, 105], [1013, 1014], [], 1e-12, 0.1234567890123, 21.5, -7, True, None]
