@@ -10,6 +10,15 @@ struct InfluxDBAnswers {
         case tooLarge(ServerError)
         /// It says nothing against any row.
         case failed(ServerError)
+
+        /// Whether it is a success, or version 3's refusal of lines.
+        var judgesLinesAsVersion3: Bool {
+            switch self {
+            case .stored: true
+            case .refused(let refusal): refusal.message.isOfVersion3
+            case .tooLarge, .failed: false
+            }
+        }
     }
 
     /// How InfluxDB Cloud and version 3 refuse a write without points, after they have checked the request.

@@ -110,5 +110,5 @@ enum InfluxDBActionFields {
         doc: "The unit of the timestamps in write_syntax. With `s`, the message's time is cut to seconds.")
     static let parameters = Field(
         group: "parameters", FieldSet("parameters", [writeSyntax, precision]), hotReload: true, doc: "The points.")
-    static let all = ServerFields.action("influxdb", [parameters])
+    static let all = ServerFields.action("influxdb", [parameters, SQLFields.allowUnaffected])
 }

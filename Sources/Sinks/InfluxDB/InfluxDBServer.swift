@@ -11,6 +11,8 @@ struct InfluxDBServer: Sendable {
     let endpoint: HTTPEndpoint
     /// It names no precision, so times are in nanoseconds.
     let writeURL: String
+    /// The route of version 3, which would otherwise guess each time's unit.
+    let version3URL: String
     let pingURL: String
     /// Whether `server` ends with a route, which is then in ``writeURL`` twice.
     let namesRoute: Bool
@@ -28,6 +30,8 @@ struct InfluxDBServer: Sendable {
         self.endpoint = endpoint
         api = Fields.api(of: values)
         writeURL = url.description + Self.route(api) { values[$0] ?? "" }
+        let database = PercentEncoding.encode(values[api == .v1 ? Fields.database : Fields.bucket] ?? "")
+        version3URL = url.description + "/api/v3/write_lp?db=\(database)&precision=nanosecond&accept_partial=true"
         pingURL = url.description + "/ping"
         namesRoute = url.path.hasSuffix("/write")
         secret = values[api == .v1 ? Fields.password : Fields.token]

@@ -75,14 +75,16 @@ struct InfluxDBSinkType: SinkType {
         var templates = RecordTemplates(action, password: server.secret)
         _ = try templates.compile(action.values[Action.parameters][Action.writeSyntax])
         let renderer = InfluxDBRenderer(lines, templates, server, url: maskedURL(action) ?? "")
-        return SinkDefinition(
+        var definition = SinkDefinition(
             action, environment, type: name, renderer: renderer, origin: server.endpoint.origin,
             connectTimeout: action.requiredConnector[Connector.connectTimeout], thread: sharedThread,
             usesTLS: server.endpoint.isSecure
         ) { context, timeouts in
             guard let loop = context.poller as? HTTPLoop else { preconditionFailure("It runs on the HTTP loop.") }
-            return InfluxDBWriter(server, timeouts, loop, fieldKeys: lines.fieldKeys)
+            return InfluxDBWriter(server, timeouts, loop, lines)
         }
+        definition.worker.reportsUnaffectedRows = !action.values[SQLFields.allowUnaffected]
+        return definition
     }
 
     private func lines(_ action: SinkConfiguration) throws(WriteSyntax.Mistake) -> WriteTemplate {

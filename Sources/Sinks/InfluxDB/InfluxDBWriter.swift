@@ -14,10 +14,10 @@ final class InfluxDBWriter: ServerConnection {
         case influxDB, other
     }
 
-    /// A parse error quotes each refused line.
-    private static let maxResponseBytes = 2 << 20
-    /// For how long a status 413 limits the requests.
-    private static let sizeLimitTime: Int64 = 60 * .second
+    /// An error quotes each refused line, in version 3 with about 200 bytes.
+    private static let maxResponseBytes = 32 << 20
+    /// For how long a status 413 limits the requests, and a failure of version 3's route keeps them from it.
+    private static let restrictionTime: Int64 = 60 * .second
     private static let lineBreakError = ServerError(
         verdict: .permanent(
             reason: "a string has a line break, and a server that is not InfluxDB may begin another point there; "
@@ -29,18 +29,22 @@ final class InfluxDBWriter: ServerConnection {
     private let body = OutputBuffer()
     private var answers: InfluxDBAnswers
     private var writes: HTTPTransfer?
+    private var version3Writes: HTTPTransfer?
     private var ping: HTTPTransfer?
+    private var recentPoints: RecentPoints
     private var product = Product.unknown
     private var sizeLimit = (bytes: Int.max, until: Int64.min)
+    private var version3RouteFailsUntil = Int64.min
     private var transfer: Transfer?
     /// Of the running write, which has no rows if it only checks the server.
     private var search = RefusalSearch([])
 
-    init(_ server: InfluxDBServer, _ timeouts: ServerSink.Timeouts, _ loop: HTTPLoop, fieldKeys: Set<[UInt8]>) {
+    init(_ server: InfluxDBServer, _ timeouts: ServerSink.Timeouts, _ loop: HTTPLoop, _ lines: WriteTemplate) {
         self.server = server
         self.timeouts = timeouts
         connector = HTTPConnector(server.endpoint, on: loop)
-        answers = InfluxDBAnswers(server, fieldKeys: fieldKeys)
+        answers = InfluxDBAnswers(server, fieldKeys: lines.fieldKeys)
+        recentPoints = RecentPoints(lines.precision)
     }
 
     var status: ConnectionStatus {
@@ -49,12 +53,14 @@ final class InfluxDBWriter: ServerConnection {
 
     func start(_ transfer: Transfer) {
         self.transfer = transfer
+        transfer.storesUnaffectedRows = true
         if transfer.rows.isEmpty { write(RefusalSearch([])) } else { writeOpenRows(of: transfer) }
     }
 
     func close() {
         // Releasing a request cancels it.
         writes = nil
+        version3Writes = nil
         ping = nil
         transfer = nil
         product = .unknown
@@ -85,8 +91,13 @@ final class InfluxDBWriter: ServerConnection {
         self.search = search
         body.removeAll()
         for row in search.rows { body.append(transfer.rows[row].body) }
-        writes = writes ?? makeRequest("POST", server.writeURL) { [unowned self] in finishWrite($0) }
-        start(writes, body: body.bytes)
+        func reuse(_ known: inout HTTPTransfer?, _ url: String) -> HTTPTransfer? {
+            known = known ?? makeRequest("POST", url) { [unowned self] in finishWrite($0) }
+            return known
+        }
+        let request =
+            search.usesVersion3Route ? reuse(&version3Writes, server.version3URL) : reuse(&writes, server.writeURL)
+        start(request, body: body.bytes)
     }
 
     private func askForProduct() {
@@ -132,27 +143,43 @@ final class InfluxDBWriter: ServerConnection {
 
     private func finishWrite(_ response: HTTPResponse) {
         guard let transfer else { preconditionFailure("A request belongs to a transfer.") }
-        switch answers.judge(response, isEmpty: search.rows.isEmpty) {
-        case .stored:
-            if product == .unknown { product = Self.isInfluxDB(response) ? .influxDB : .unnamed }
-            search.noteSuccess(in: transfer)
-            writeOpenRows(of: transfer)
+        let answer = answers.judge(response, isEmpty: search.rows.isEmpty)
+        let now = MonotonicClock.nanoseconds
+        guard !search.usesVersion3Route || answer.judgesLinesAsVersion3 else {
+            // A proxy or the token may allow only the configured route, whose answer also decides about any other failure.
+            version3RouteFailsUntil = now + Self.restrictionTime
+            search.usesVersion3Route = false
+            return write(search)
+        }
+        switch answer {
+        case .stored: finishSearch(response, transfer)
         case .refused(let refusal):
-            switch search.note(refusal, in: transfer) {
+            switch search.note(refusal, in: transfer, hasVersion3Route: now >= version3RouteFailsUntil) {
             case .sendAgain: write(search)
+            case .stored: finishSearch(response, transfer)
             case .end(let error): end(error)
             }
         case .tooLarge(let error) where search.rows.count == 1:
             transfer.reject(search.rows[0], error)
             end(nil)
         case .tooLarge:
-            sizeLimit = (body.count / 2, MonotonicClock.nanoseconds + Self.sizeLimitTime)
+            sizeLimit = (body.count / 2, now + Self.restrictionTime)
             writeOpenRows(of: transfer)
         case .failed(let error):
             // Another server may answer the next request.
             product = .unknown
             end(error)
         }
+    }
+
+    private func finishSearch(_ response: HTTPResponse, _ transfer: Transfer) {
+        if product == .unknown { product = Self.isInfluxDB(response) ? .influxDB : .unnamed }
+        for row in search.rows {
+            let overwrites = recentPoints.note(transfer.rows[row].body, of: transfer.rows[row].id)
+            transfer.confirm(row, isUnaffected: overwrites)
+        }
+        search.rejectSuspects(in: transfer)
+        writeOpenRows(of: transfer)
     }
 
     private func finishPing(_ response: HTTPResponse) {

@@ -5,6 +5,8 @@ import Dispatcher
 struct WriteRefusal {
     private enum Cause {
         case typeConflict(field: [UInt8], measurement: [UInt8], type: String, storedType: String)
+        /// The same in version 3, which names no measurement and has no shards.
+        case columnConflict(field: [UInt8], type: String, storedType: String)
         case tagLimit(measurement: [UInt8], key: [UInt8], value: [UInt8])
         case seriesLimit
         case unparsable
@@ -14,9 +16,13 @@ struct WriteRefusal {
     }
 
     private static let fieldTypes = ["float", "integer", "unsigned", "boolean", "string"]
+    /// Each refused row gets the message, which may quote them all. The delivery log shows less than this.
+    private static let maxMessageBytes = 4096
 
+    private typealias Point = (row: Int, point: WrittenPoint)
+
+    let message: InfluxDBMessage
     private let status: Int
-    private let message: InfluxDBMessage
     private let cause: Cause
     private let fieldKeys: Set<[UInt8]>
 
@@ -25,7 +31,20 @@ struct WriteRefusal {
         self.status = status
         self.message = message
         self.fieldKeys = fieldKeys
-        cause = message.lineNumbers.isEmpty ? Self.cause(message) ?? .other : .numberedLines
+        cause = Self.columnConflict(message) ?? (message.lines.isEmpty ? Self.cause(message) ?? .other : .numberedLines)
+    }
+
+    private static func columnConflict(_ message: InfluxDBMessage) -> Cause? {
+        let marks = ("invalid column type for column '", "', expected iox::column_type::field::")
+        // A device may have put the same words into a key.
+        guard message.isOfVersion3, message.lines.count <= 1, message.text.ranges(of: "', expected ".utf8).count == 1,
+            let parts = message.parts(between: marks.0, marks.1, ", got iox::column_type::field::")
+        else { return nil }
+        let types = [parts[1][...], message.text.split(separator: UInt8(ascii: ":")).last ?? []].map {
+            String(decoding: $0, as: UTF8.self).replacing("uinteger", with: "unsigned")
+        }
+        return types.allSatisfy(fieldTypes.contains)
+            ? .columnConflict(field: parts[0], type: types[1], storedType: types[0]) : nil
     }
 
     private static func cause(_ message: InfluxDBMessage) -> Cause? {
@@ -63,15 +82,17 @@ struct WriteRefusal {
             default: .likelyRow
             }
         return ServerError(
-            verdict: .permanent(reason: "HTTP status \(status): \(reason)"), code: code, message: message.description,
-            culprit: culprit)
+            verdict: .permanent(reason: "HTTP status \(status): \(reason)"), code: code,
+            message: String(decoding: message.text.prefix(Self.maxMessageBytes), as: UTF8.self), culprit: culprit)
     }
 
     private var summary: (code: String, reason: String) {
         switch cause {
         case .typeConflict(let field, _, let type, let storedType):
-            let name = fieldKeys.contains(field) ? "the field \"\(String(decoding: field, as: UTF8.self))\"" : "a field"
-            return ("field_type_conflict", "\(name) has the type \(storedType) in InfluxDB, and \(type) in the point")
+            let shards = "; the first point of each shard, by default of each week, sets the type"
+            return ("field_type_conflict", conflict(field, type, storedType) + shards)
+        case .columnConflict(let field, let type, let storedType):
+            return ("field_type_conflict", conflict(field, type, storedType))
         case .tagLimit:
             return ("tag_value_limit", "a tag has too many values; make it a field, or raise max-values-per-tag")
         case .seriesLimit: return ("series_limit", "the database has too many series; raise max-series-per-database")
@@ -89,12 +110,32 @@ struct WriteRefusal {
         }
     }
 
-    /// The rows that the answer points to. It does not show that the others were stored.
+    private func conflict(_ field: [UInt8], _ type: String, _ storedType: String) -> String {
+        let name = fieldKeys.contains(field) ? "the field \"\(String(decoding: field, as: UTF8.self))\"" : "a field"
+        return "\(name) has the type \(storedType) in InfluxDB, and \(type) in the point"
+    }
+
+    /// The rows that the answer points to, with their errors. It does not show that the others were stored.
     /// - Parameter bodies: of the request's rows.
-    /// - Returns: positions in `bodies`; none if halving the request finds the rows sooner.
-    func rows(among bodies: [Bytes]) -> Set<Int> {
-        let points = bodies.enumerated().flatMap { row, body in WrittenPoint.all(in: body).map { (row: row, point: $0) }
+    /// - Returns: by position in `bodies`; none if halving the request finds the rows sooner.
+    func rows(among bodies: [Bytes]) -> [Int: ServerError] {
+        let points = bodies.enumerated().flatMap { row, body in WrittenPoint.all(in: body).map { Point(row, $0) } }
+        guard message.namesAllLines, message.lines.allSatisfy({ $0.number > 0 && $0.number <= points.count }) else {
+            let error = error
+            let rows = message.namesAllLines && bodies.count > 1 ? [] : positions(among: bodies, points)
+            return Dictionary(uniqueKeysWithValues: rows.map { ($0, error) })
         }
+        var known: [[UInt8]: ServerError] = [:]
+        let errors = message.lines.map { line in
+            let error =
+                known[line.cause] ?? WriteRefusal(status: status, InfluxDBMessage(line), fieldKeys: fieldKeys).error
+            known[line.cause] = error
+            return (points[line.number - 1].row, error)
+        }
+        return Dictionary(errors) { first, _ in first }
+    }
+
+    private func positions(among bodies: [Bytes], _ points: [Point]) -> Set<Int> {
         let dropped = message.dropped ?? 0
         if bodies.count == 1 || dropped >= points.count { return Set(bodies.indices) }
         func rows(where isNamed: (WrittenPoint) -> Bool) -> [Int] { points.filter { isNamed($0.point) }.map(\.row) }
@@ -102,12 +143,23 @@ struct WriteRefusal {
             name.contains(UInt8(ascii: "\\"))
                 ? LineProtocol.unescaped(name: name) == stored : name.elementsEqual(stored)
         }
+        func has(_ point: WrittenPoint, field: [UInt8], of type: String) -> Bool {
+            point.fields.contains { equal($0.key, field) && WrittenPoint.type(ofField: $0.value) == type }
+        }
+        let numbered = message.lines.filter { $0.number > 0 && $0.number <= points.count }.map { points[$0.number - 1] }
         let named: [Int]
         switch cause {
         case .seriesLimit, .other: return []
         case .numberedLines:
-            guard !bodies.contains(where: WrittenPoint.hasLineBreak) else { return [] }
-            return Set(points.indices.filter { message.lineNumbers.contains($0 + 1) }.map { points[$0].row })
+            // Version 3 counts points. Other servers may count the line breaks in strings too.
+            guard message.isOfVersion3 || !bodies.contains(where: WrittenPoint.hasLineBreak) else { return [] }
+            return Set(numbered.map(\.row))
+        case .columnConflict(let field, let type, _):
+            let found = points.filter { has($0.point, field: field, of: type) }
+            guard let measurement = (numbered.first ?? found.first)?.point.measurement else { return [] }
+            let same = found.filter { $0.point.measurement.elementsEqual(measurement) }
+            // In another measurement, the field may have another type.
+            return numbered.isEmpty && same.count < found.count ? [] : Set((numbered + same).map(\.row))
         case .unparsable:
             let quoted = unparsableLines
             return Set(rows { quoted.contains(Array($0.line)) })
@@ -116,10 +168,7 @@ struct WriteRefusal {
             let limit = points.map(\.point.time).sorted()[dropped - 1]
             named = rows { $0.time <= limit }
         case .typeConflict(let field, let measurement, let type, _):
-            named = rows { point in
-                equal(point.measurement, measurement)
-                    && point.fields.contains { equal($0.key, field) && WrittenPoint.type(ofField: $0.value) == type }
-            }
+            named = rows { equal($0.measurement, measurement) && has($0, field: field, of: type) }
         case .tagLimit(let measurement, let key, let value):
             named = rows { point in
                 equal(point.measurement, measurement)

@@ -11,12 +11,14 @@ final class WriteTemplate: @unchecked Sendable {
     let unsignedValue: Range<Int>?
     /// The place of the first value such as `${x}.0`, which is a string.
     let decimalText: Range<Int>?
+    let precision: TimePrecision
     private let storage: LineStorage
     private let points: UnsafeBufferPointer<PointTemplate>
 
     init(_ text: String, _ precision: TimePrecision, syntax: TemplateSyntax) throws(WriteSyntax.Mistake) {
         let storage = LineStorage(syntax: syntax)
         self.storage = storage
+        self.precision = precision
         let lines = try WriteSyntax.parse(text, syntax: syntax)
         points = storage.keep(
             try lines.map { line throws(WriteSyntax.Mistake) in try PointTemplate(line, precision, storage) })

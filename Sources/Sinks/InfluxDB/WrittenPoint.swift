@@ -35,6 +35,28 @@ struct WrittenPoint {
         return false
     }
 
+    /// Of the series, the field keys and the times of these lines: FNV-1a, in one pass.
+    static func hashWithoutValues(of body: Bytes) -> UInt64 {
+        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+        var (spaces, isInValue, isInString, isEscaped) = (0, false, false, false)
+        for byte in body {
+            if !exchange(&isEscaped, with: false) {
+                switch Unicode.Scalar(byte) {
+                case "\\": isEscaped = true
+                case "\"" where isInValue: isInString.toggle()
+                case _ where isInString: break
+                case "=": isInValue = spaces == 1
+                case ",": isInValue = false
+                case " ": (spaces, isInValue) = (spaces + 1, false)
+                case "\n": spaces = 0
+                default: break
+                }
+            }
+            if !isInValue { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+        }
+        return hash
+    }
+
     var measurement: Bytes { Bytes(rebasing: series[..<Self.length(of: series, until: ",")]) }
     var tags: [(key: Bytes, value: Bytes)] { Self.pairs(series.dropFirst(measurement.count + 1), hasStrings: false) }
     var fields: [(key: Bytes, value: Bytes)] {

@@ -86,6 +86,65 @@ def test_the_refusals_of_versions_2_and_3_blame_only_their_rows(start, client, f
     assert broker.sink(SINK)["failed"] == failed
 
 
+class Version3:
+    """The routes of InfluxDB 3.10. `v` is a float, and a line with "wide" has too many columns."""
+
+    CONFLICT = (
+        "invalid column type for column 'v', expected iox::column_type::field::float, "
+        "got iox::column_type::field::string"
+    )
+
+    def __init__(self, own_route: int | str | None) -> None:
+        self.own_route = own_route
+        self.stored: list[str] = []
+        self.flushes = 0
+
+    def __call__(self, request, _: int) -> int | str | tuple:
+        causes = [self.CONFLICT if '"' in line else "wide" in line and "too many columns" for line in lines(request)]
+        bad = [{"line_number": n, "error_message": cause} for n, cause in enumerate(causes, 1) if cause]
+        if request.path.startswith("/api/v3/"):
+            if self.own_route:
+                return self.own_route
+        elif bad and request.path.startswith("/write"):
+            return answer(400, error="line protocol parsing error", data=bad[0])
+        elif bad:
+            return answer(400, message=f"write buffer error: line protocol parse failed: {bad[0]['error_message']}")
+        self.flushes += 1
+        self.stored += [line.split()[1] for line, cause in zip(lines(request), causes, strict=True) if not cause]
+        return answer(400, error="partial write of line protocol occurred", data=bad) if bad else 204
+
+
+@pytest.mark.parametrize(
+    ("login", "own_route", "requests"),
+    [(LOGIN, None, 2), ({"database": "a&b/c"}, None, 2), (LOGIN, 403, 3), ({"database": "a&b/c"}, "reset", 13)],
+)
+def test_bad_rows_cost_version_3_one_flush(sluice, client, faulty_receiver, login, own_route, requests):
+    server = Version3(own_route)
+    receiver = faulty_receiver(server)
+    action = {"server": receiver.url, "write_syntax": "m,t=${payload.t} v=${payload.v}", "batch": full_batches(200)}
+    broker = sluice(rules=rule_file("influxdb", action | login), env=ServerProcess.environment)
+    # Only the route of version 2 does not show which line has another fault.
+    wide = range(0) if login == LOGIN and own_route else range(1, 200, 25)
+    rows = [{"t": "wide" if n in wide else "a", "v": "N/A" if n % 5 == 0 else n} for n in range(200)]
+    publish_backlog(broker, client(broker), [json.dumps(row) for row in rows])
+    good = [f"v={n}" for n in range(200) if n % 5 and n not in wide]
+    wait_for_counters(broker, SINK, success=len(good), failed=200 - len(good))
+    assert (server.stored, server.flushes) == (good, 1)
+    assert len(receiver.seen) <= requests
+    assert receiver.seen[1].path == "/api/v3/write_lp?db=a%26b%2Fc&precision=nanosecond&accept_partial=true"
+
+
+def test_rows_that_overwrite_each_other_are_counted_and_bad_ones_still_fail(start, client, faulty_receiver):
+    def judge(request, _):
+        bad = [(n, line) for n, line in enumerate(lines(request), 1) if "bad" in line]
+        return unparsable_in_2(bad) if bad else 204
+
+    broker = start(faulty_receiver(judge), write_syntax='m v="${payload}" 1767225600000', batch={"max_messages": 1})
+    publish_backlog(broker, client(broker), ["bad", "good"] * 20)
+    wait_for_counters(broker, SINK, success=20, failed=20, unaffected=19)
+    wait_for_alarm(broker, "rows_unaffected")
+
+
 def test_only_influxdbs_answer_is_a_success_and_no_other_makes_a_dead_letter(start, client, faulty_receiver):
     current, elsewhere = [], faulty_receiver(lambda *_: 204)
     receiver = faulty_receiver(lambda *_: current[-1])
