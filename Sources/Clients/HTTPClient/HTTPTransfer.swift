@@ -10,7 +10,7 @@ package final class HTTPTransfer {
         /// In upper case.
         package var method = "GET"
         package var connectTimeout = Duration.seconds(15)
-        /// A longer response body ends the transfer.
+        /// A response body that is longer, once it is decoded, ends the transfer.
         package var maxResponseBytes = 64 * 1024
         /// It ends when the connection is made, and sends no request. Releasing it closes the connection.
         package var connectsOnly = false
@@ -58,6 +58,8 @@ package final class HTTPTransfer {
     private var systemAuthorities: Result<String, SystemAuthorities.Failure>?
     private var wasAddressRefused = false
     private var wasRestarted = false
+    /// Whether libcurl was last told to undo a response's `Content-Encoding`.
+    private var decodes = false
     /// Whether the loop's ``UploadMonitor`` times the running request.
     private var isMonitored = false
     /// The file that is being sent.
@@ -137,6 +139,11 @@ package final class HTTPTransfer {
         url.truncate(to: url.count - 1)
         // libcurl 7.88 would sign the empty `Expect:`, which it does not send.
         sluice_curl_set_list(easy, CURLOPT_HTTPHEADER, headers.list(suppressesExpect: options.awsSigning == nil))
+        if decodes != (headers.value(of: "Accept-Encoding") != nil) {
+            decodes.toggle()
+            // The empty text stands for all that libcurl knows. The request's own header replaces libcurl's.
+            sluice_curl_set_string(easy, CURLOPT_ACCEPT_ENCODING, decodes ? "" : nil)
+        }
         sluice_curl_set_long(easy, CURLOPT_TIMEOUT_MS, timeout.map(Self.milliseconds) ?? 0)
         if connector.endpoint.isSecure, connector.endpoint.tls.usesSystemAuthorities { trustSystemAuthorities() }
         guard let pool = connector.currentPool(), pool.add(easy) else { throw .outOfMemory }
