@@ -20,7 +20,7 @@ def node():
             node = serve(start, config={"mqtt": {"max_packet_size": "4KB"}}, rules=rules)
             for name in ("shop", "unseen"):
                 add_webhook([node], name, receiver.url, body="${payload}")
-            publish(node, "shop/1", ["404"] + ["200"] * 119)
+            publish(node, "shop/1", ["410"] + ["200"] * 119)
             wait_for(lambda: len(node.api.get("actions/shop/requests", limit=1000)["data"]) == 120)
             yield node
     finally:
@@ -50,7 +50,7 @@ def test_past_requests_are_searched_and_lead_to_their_traces(node, open_tab, lan
     expect(tab.rows).to_contain_text(tab.t("Dead letter"))
     tab.rows.get_by_role("link").click()
     expect(tab.main).to_contain_text("shop/1")
-    expect(tab.main).to_contain_text("404")
+    expect(tab.main).to_contain_text("410")
 
     tab.go("actions", "unseen", tab="requests")
     expect(tab.main).to_contain_text(tab.t("No requests of this action are recorded."))

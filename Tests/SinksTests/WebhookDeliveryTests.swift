@@ -239,7 +239,7 @@ import Testing
     }
 
     @Test(arguments: [
-        (400, false), (404, false), (301, false), (410, false), (408, true), (425, true), (500, true), (503, true),
+        (400, false), (422, false), (304, false), (410, false), (408, true), (425, true), (500, true), (503, true),
     ])
     func `a status is final or tried again`(status: Int, isRetried: Bool) async throws {
         let receiver = try HTTPReceiver { _, number in .status(number == 0 ? status : 200) }

@@ -16,10 +16,13 @@ final class ResponseJudge {
     private let policy: HTTPRetryPolicy
     private let successCondition: RowCondition?
     private let retryCondition: RowCondition?
+    /// Whether a 404 or the like may concern all rows. With `reply` it is the answer, which a client is waiting for.
+    private let sharesRoute: Bool
     private var setupFaults: SetupFaults
     private lazy var conditions = ResponseConditions()
 
-    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint) {
+    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint, hasFixedURL: Bool) {
+        sharesRoute = hasFixedURL && settings.reply == nil
         setupFaults = SetupFaults(endpoint)
         policy = settings.policy
         successCondition = settings.successCondition
@@ -58,7 +61,9 @@ final class ResponseJudge {
         // The receiver may still be working on an earlier attempt with the same idempotency key.
         case .unrecoverable where status == 409 && attempt > 1:
             return .retryable(reason: reason, after: response.retryAfter)
-        case .unrecoverable, .otherError: return .permanent(reason: reason)
+        case .unrecoverable, .otherError:
+            let cause = sharesRoute ? RouteFaults.cause(of: response, status: status, mask: mask) : nil
+            return cause.map { .paused(reason: $0, fault: .undecided) } ?? .permanent(reason: reason)
         case .success: preconditionFailure("A successful status has its verdict.")
         }
     }

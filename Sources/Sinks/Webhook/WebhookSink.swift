@@ -34,7 +34,7 @@ final class WebhookSink: Sink {
         settings = renderer.settings
         connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings)
-        judge = ResponseJudge(settings, connector.endpoint)
+        judge = ResponseJudge(settings, connector.endpoint, hasFixedURL: renderer.constantTarget != nil)
         gzip = settings.compresses ? ZlibStream(.compress, .gzip) : nil
         if settings.compresses, gzip == nil { throw SinkFailure("out of memory for gzip") }
         if case .oauth2(let oauth) = settings.authentication {
@@ -155,9 +155,11 @@ final class WebhookSink: Sink {
         attempt.responseClass = ResponseJudge.classIndex(of: response.status)
         attempt.timings.read(response.timings)
         attempt.wasSent = response.failure?.isInvalidRequest != true
-        if case .permanent = attempt.verdict {
+        switch verdict {
+        case .permanent, .paused(_, _, .undecided):
             attempt.cause =
                 response.status.map { "HTTP \($0)" } ?? (attempt.wasSent ? "network_error" : Self.unsentCause)
+        default: break
         }
         attempt.rawResponse = Array(response.body.prefix(DeliveryAttempt.capturedLength))
         if let reply = settings.reply {

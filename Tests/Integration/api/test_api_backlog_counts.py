@@ -48,7 +48,7 @@ def sampled(read):
 
 @pytest.fixture
 def receiver(faulty_receiver):
-    return faulty_receiver(lambda *_: 404)
+    return faulty_receiver(lambda *_: 410)
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ def nodes():
 
 
 def test_it_sums_the_nodes(nodes, client, faulty_receiver):
-    api, receiver = nodes[0].api, faulty_receiver(lambda *_: 404)
+    api, receiver = nodes[0].api, faulty_receiver(lambda *_: 410)
     api.post("webhooks", {"name": "hook", "url": receiver.url, "trigger": ["in"]}, 201)
     for node in nodes:
         wait_for(lambda node=node: node.api.request("GET", "actions/hook/metrics", node=name(node)).status == 200)

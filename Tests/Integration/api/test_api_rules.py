@@ -137,7 +137,7 @@ def test_a_file_action_writes_only_below_files(api, tmp_path):
 
 
 def test_literal_secrets_are_sent_and_never_shown(sluice, faulty_receiver):
-    node, receiver = serve(sluice), faulty_receiver(lambda request, _: 404 if "/gone" in request.path else None)
+    node, receiver = serve(sluice), faulty_receiver(lambda request, _: 410 if "/gone" in request.path else None)
     api = node.api
     create_pipeline(api, receiver.url)
     url = receiver.url + "/gone?token=t0p-secret"
@@ -224,7 +224,7 @@ def test_a_webhook_is_paused_resumed_and_deleted_on_all_nodes(nodes, faulty_rece
 
 
 def test_dead_letters_of_all_nodes_are_paged_replayed_and_purged(nodes, faulty_receiver):
-    api, receiver = nodes[0].api, faulty_receiver(lambda _, number: 404 if number < 9 else None)
+    api, receiver = nodes[0].api, faulty_receiver(lambda _, number: 410 if number < 9 else None)
     create_webhook(nodes, "refused", receiver.url, buffer={"replicate": "never"})
     for number in range(9):
         nodes[number % 3].api.publish("refused", str(number), qos=1)

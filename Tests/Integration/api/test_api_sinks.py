@@ -160,13 +160,13 @@ def test_a_retrying_sink_tells_its_next_attempt(node, faulty_receiver):
 
 
 def test_dead_letters_are_replayed_in_batches_by_their_exact_cause(node, faulty_receiver):
-    statuses = [404, 400, 404, 404, 400, 404, 404]
+    statuses = [410, 400, 410, 410, 400, 410, 410]
     api, receiver = node.api, faulty_receiver(lambda _, number: statuses[number] if number < 7 else None)
     add_webhook(api, "dead", receiver)
     for number in range(7):
         api.publish("dead/a", str(number), qos=1)
         wait_for(lambda number=number: api.get("sinks/dead")["dead_letters"] == number + 1)
-    groups = api.get("dead_letters", group="cause", exact_cause="HTTP 404")["data"]
+    groups = api.get("dead_letters", group="cause", exact_cause="HTTP 410")["data"]
     assert [(group["sink_name"], group["count"]) for group in groups] == [("dead", 5)]
     assert [letter["sink_name"] for letter in api.get("dead_letters", exact_cause="HTTP 400")["data"]] == ["dead"] * 2
     assert api.get("dead_letters", exact_cause="HTTP 40")["data"] == []
@@ -174,7 +174,7 @@ def test_dead_letters_are_replayed_in_batches_by_their_exact_cause(node, faulty_
         api.post(f"dead_letters/{action}", body, 400)
 
     def replay(**members):
-        (result,) = api.post("dead_letters/replay", {"exact_cause": "HTTP 404", "limit": 3, **members})["data"]
+        (result,) = api.post("dead_letters/replay", {"exact_cause": "HTTP 410", "limit": 3, **members})["data"]
         return result["replayed"]
 
     assert (replay(dry_run=True), replay()) == (3, 3)
@@ -189,7 +189,7 @@ def test_dead_letters_are_replayed_in_batches_by_their_exact_cause(node, faulty_
 
 
 def test_the_nodes_of_a_cluster_are_summed(cluster, faulty_receiver):
-    receiver = faulty_receiver(lambda request, _: 404 if request.json["payload"] == "bad" else None)
+    receiver = faulty_receiver(lambda request, _: 410 if request.json["payload"] == "bad" else None)
     nodes = serve_cluster(cluster)
     api = nodes[0].api
     add_webhook(api, "sum", receiver)

@@ -12,7 +12,7 @@ from support.mqtt import Client
 from support.waiting import wait_for
 
 # Published at each node. A log keeps only 100 successes.
-STATUSES = [200] * 110 + [400, 404]
+STATUSES = [200] * 110 + [400, 410]
 PATH = "actions/shop/requests"
 
 
@@ -61,7 +61,7 @@ def test_requests_are_filtered_by_period_outcome_and_status(nodes):
     for search, is_wanted in (
         ({"outcome": "dead_letter"}, lambda request: request["status"] >= 400),
         ({"outcome": "delivered"}, lambda request: request["status"] == 200),
-        ({"status": "404"}, lambda request: request["status"] == 404),
+        ({"status": "410"}, lambda request: request["status"] == 410),
         ({"status": "4xx"}, lambda request: request["outcome"] == "dead letter"),
         ({"since": since, "until": until}, lambda request: since <= request["at"] < until),
     ):

@@ -72,7 +72,7 @@ def test_counters_of_messages_rules_and_sinks_add_up(broker, client):
 
 
 def test_a_webhook_has_a_latency_histogram_and_status_classes(broker, client, faulty_receiver):
-    receiver = faulty_receiver(lambda request, number: 404 if number == 0 else None)
+    receiver = faulty_receiver(lambda request, number: 410 if number == 0 else None)
     broker.write_rules("hook.yaml", webhook_rule("hook", "h/#", receiver.url))
     broker.ctl("rules", "reload")
     client(broker).publish_all("h/a", [b'{"n":1}'] * 3, 1)

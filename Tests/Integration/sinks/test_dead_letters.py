@@ -26,13 +26,13 @@ def rule(url, options=""):
 
 
 def test_a_refused_row_survives_a_kill_and_is_replayed_by_the_changed_action(sluice, client, faulty_receiver):
-    receiver = faulty_receiver(lambda request, _: (404, {}, b"no such page") if request.path == "/hook" else None)
+    receiver = faulty_receiver(lambda request, _: (410, {}, b"no such page") if request.path == "/hook" else None)
     broker = sluice(rules=rule(receiver.url))
     publisher = client(broker)
     publish(publisher, 5)
-    wait_for_letters(broker, {("http:hook", "HTTP 404"): 5})
+    wait_for_letters(broker, {("http:hook", "HTTP 410"): 5})
     letter = broker.ctl_json("dlq", "show", "--limit", "1")[0]
-    assert (letter["status"], letter["attempts"], letter["response"]) == (404, 1, "no such page")
+    assert (letter["status"], letter["attempts"], letter["response"]) == (410, 1, "no such page")
     assert (letter["request"]["url"], json.loads(letter["request"]["body"])["n"]) == (receiver.url + "/hook", 4)
     assert broker.sink("http:hook")["failed"] == 5
     # An acknowledged row shows that the WAL has written all that came before it.

@@ -59,8 +59,8 @@ def test_a_permanent_refusal_is_counted_and_does_not_block_the_rest(sluice, clie
 
 
 def test_records_refused_for_good_are_logged_and_an_alarm_while_it_lasts(sluice, client, faulty_receiver):
-    """A receiver without the path answers 404: what is sent there is not delivered, and the operator must hear of it."""
-    status = [404]
+    """A receiver that has removed the path answers 410: the rows are not delivered, and the operator must hear of it."""
+    status = [410]
     receiver = faulty_receiver(lambda request, number: status[0])
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     publisher = client(broker)
@@ -73,7 +73,7 @@ def test_records_refused_for_good_are_logged_and_an_alarm_while_it_lasts(sluice,
     assert not is_down(), "one record may be at fault itself"
     wait_for(lambda: publish_numbered(publisher, "h/a", 1) or is_down(), 10, "the alarm")
     sink = broker.ask("sinks list")[0]
-    assert sink["status"] == "disconnected" and "404" in sink["status_reason"], sink
+    assert sink["status"] == "disconnected" and "410" in sink["status_reason"], sink
     status[0] = None
     publish_numbered(publisher, "h/a", 1)
     wait_for(lambda: not is_down(), 5, "the end of the alarm")

@@ -12,7 +12,8 @@ def test_successes_do_not_push_a_failure_out_of_the_log(sluice, client, faulty_r
     receiver = faulty_receiver(
         lambda request, n: (302, {"Location": "/login"}, "请登录\x1b[2J".encode()) if n == 0 else None
     )
-    broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url, select="id, payload.n as n")})
+    rule = webhook_rule("hook", "h/#", receiver.url, select="id, payload.n as n").replace("/hook", '"/${n}"')
+    broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker), 150)
     wait_for(lambda: broker.sink("http:hook")["success"] == 149, 15, "149 deliveries")
     log = broker.ctl_json("sinks", "deliveries", "http:hook")

@@ -1,5 +1,6 @@
 """What receivers ask of a webhook, and how their responses are judged."""
 
+import gzip
 import hmac
 import json
 
@@ -78,8 +79,30 @@ def test_a_redirect_keeps_method_and_body_if_it_is_followed(send, faulty_receive
 def test_a_redirect_to_another_origin_or_in_a_circle_is_refused(send, faulty_receiver):
     other = faulty_receiver()
     receiver = faulty_receiver(lambda request, _: (307, {"Location": "/" if request.json["n"] else other.url}))
-    wait_for_counter(send(receiver.url, count=2, follow_redirects=3), "failed", 2)
+    wait_for_counter(send(receiver.url + "/${n}", count=2, follow_redirects=3), "failed", 2)
     assert (len(receiver.seen), len(other.seen)) == (1 + 4, 0)
+
+
+def test_a_redirect_of_every_row_pauses_the_action_and_names_the_location(send, faulty_receiver):
+    receiver = faulty_receiver(lambda *_: (307, {"Location": "/a/"}))
+    broker = send(receiver.url + "/a", count=5)
+    (alarm,) = wait_for(lambda: broker.ask("alarms activated"))
+    assert alarm["name"] == "action:http:r~1" and f"a redirect to {receiver.url}/a/;" in alarm["message"]
+    assert broker.sink("http:r~1")["failed"] == 0
+
+
+def test_a_compressed_response_is_decoded_up_to_the_limit(send, faulty_receiver):
+    bodies = [b'{"ok":true}', b'{"ok":true,"pad":"%s"}' % (b"x" * (5 << 20))]
+    receiver = faulty_receiver(
+        lambda request, _: (200, {"Content-Encoding": "gzip"}, gzip.compress(bodies[request.json["n"]]))
+    )
+    keys = {"headers": {"accept-encoding": "gzip"}, "success_when": "body.ok", "retry": {"max_attempts": 1}}
+    broker = send(receiver.url, count=2, **keys)
+    wait_for_counter(broker, "failed", 1)
+    too_long, delivered = broker.ctl_json("sinks", "deliveries", "http:r~1")
+    assert (delivered["response"], too_long["response"][:20]) == ('{"ok":true}', '{"ok":true,"pad":"xx')
+    assert broker.sink("http:r~1")["success"] == 1
+    assert receiver.seen[0].headers["Accept-Encoding"] == "gzip"
 
 
 def test_rows_beyond_the_rate_limit_wait(send, faulty_receiver):

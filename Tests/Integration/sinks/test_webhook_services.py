@@ -221,7 +221,7 @@ def test_a_lasting_error_refuses_only_its_row_and_the_envelope_stays(broker, fau
         ({"retry_when": "body.errcode = 1"}, reply(errcode=1), "retried"),
         ({"retry_when": "body.errcode = 1"}, (200, {}, b"ok"), "success"),
         (CONDITIONS, reply(503, errcode=2), "retried"),
-        (CONDITIONS, reply(404, errcode=2), "failed"),
+        (CONDITIONS, reply(410, errcode=2), "failed"),
         ({**CONDITIONS, "retry_when": "1 div body.errcode = 1"}, reply(errcode="a"), "retried"),
         ({"success_when": "body.errcode = 0"}, reply(errcode=2), "retried"),
     ],

@@ -22,6 +22,16 @@ final class Delivery {
     var savedKey: [UInt8]?
     var isSaved = false
     var history = History()
+    /// While it is set, the batch has this row in place of ``rows``; see ``RouteSearch``.
+    var witness: Witness?
+
+    struct Witness {
+        let row: QueuedRow
+        let dueAt: Int64
+        /// Of the batch's own rows, like the next.
+        let attempt: Int
+        let last: DeliveryAttempt?
+    }
 
     /// Why it waits for a retry.
     enum Wait {
@@ -54,6 +64,10 @@ final class Delivery {
         var deliveringWrites = 0
         /// Its attempts that have ended undecided.
         var doubts = 0
+        /// ``RouteEvidence/acceptedAt`` at the start of its last attempt.
+        var acceptedAt = Int64.min
+        /// Set if its next request is to have a witness.
+        var witnessDueAt: Int64?
         /// The attempts of these very rows that were declined.
         var declines = 0
         /// Other rows' requests that begin from then on are evidence against it; nil until it is declined.

@@ -30,6 +30,7 @@ final class DeliveryScheduler {
     private let settings: WorkerSettings
     private let ledger: RowLedger
     private let retries: RetryQueue
+    private let routes: RouteSearch
     private var spare: [Delivery] = []
     private var lastPartID: UInt32 = 0
     /// The writes in which a row has arrived.
@@ -42,6 +43,7 @@ final class DeliveryScheduler {
         destinations = Destinations(settings)
         lanes = RowLanes(settings, ledger, destinations)
         retries = RetryQueue(settings, destinations, lanes, random: random)
+        routes = RouteSearch(settings, ledger, lanes, destinations, retries)
         window = RequestWindow(settings, after: pacer)
     }
 
@@ -58,6 +60,7 @@ final class DeliveryScheduler {
             }
             let delivery = nextDelivery(of: destinations.change(destination.key), now)
             delivery.history.isForFailingDestination = destination.breaker.failures > 0
+            delivery.history.acceptedAt = routes.evidence.acceptedAt
             delivery.batch.attempt += 1
             delivery.batch.startedAt = now
             destinations.started(destination, now)
@@ -89,6 +92,7 @@ final class DeliveryScheduler {
                 destination.owesTurnToNewRows = isProbe || retry.history.wait != .failure
             }
             if exchange(&retry.batch.wantsLaterRows, with: false) { lanes.extend(retry) }
+            routes.startWitness(for: retry, at: destination)
             return retry
         }
         destination.owesTurnToNewRows = false
@@ -138,6 +142,8 @@ final class DeliveryScheduler {
     func complete(_ batch: SinkBatch, _ outcome: WriteOutcome, now: Int64) -> Report {
         guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
         let destination = land(delivery)
+        if delivery.witness != nil { return completeWitness(of: delivery, at: destination, outcome.verdict, now) }
+        if outcome.verdict.fault == nil { routes.noteAnswer(to: batch, rows: delivery.rows, now) }
         if exchange(&delivery.history.isLeading, with: false) {
             destination.declines.leadEnded(startedAt: batch.startedAt, now)
         }
@@ -179,6 +185,8 @@ final class DeliveryScheduler {
             if !failIfDue(delivery, reason, isLastAttempt: isLastAttempt, &report) {
                 retries.add(obstructed: delivery, now)
             }
+        case .paused(_, _, .undecided) where settings.batchesAreRequests:
+            searchRoute(with: delivery, at: destination, outcome.verdict, now, &report)
         case .paused(let reason, let after, .undecided):
             noteDoubt(about: delivery, at: destination, outcome.verdict, now, &report)
             if !failIfDue(delivery, reason, isLastAttempt: false, &report) {
@@ -230,6 +238,36 @@ final class DeliveryScheduler {
         destinations.failed(destination, verdict, notBefore: 0, isOwn: isRepeated, now)
         report.isBreakerOpen = !destination.breaker.isClosed
         report.isOwnFault = !report.hasDelivered && delivery.rows.count == 1 && destination.breaker.failures <= 1
+    }
+
+    private func searchRoute(
+        with delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
+    ) {
+        switch routes.decide(on: delivery, at: destination, verdict, now) {
+        case .fail:
+            report.failed = ((report.failed?.rows ?? 0) + delivery.rows.count, verdict.reason ?? "")
+            fail(delivery, cause: delivery.history.isSkipped ? RowFailure.skippedCause : nil)
+        case .split(let count):
+            split(delivery, at: count)
+            retries.add(delivery, until: now)
+        case .wait: break
+        }
+        report.isBreakerOpen = !destination.breaker.isClosed
+        report.isOwnFault = !report.isBreakerOpen && !routes.evidence.suggestsOutage
+    }
+
+    private func completeWitness(of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64)
+        -> Report
+    {
+        let batch = delivery.batch
+        var report = Report(hasDelivered: verdict == .delivered, startedAt: batch.startedAt)
+        routes.endWitness(of: delivery, at: destination, verdict, now) { row in
+            guard let reason = verdict.reason else { return ledger.deliver(row.frame, of: batch) }
+            report.failed = (1, reason)
+            fail(row.frame, cause: nil, of: batch)
+        }
+        report.isBreakerOpen = !destination.breaker.isClosed
+        return report
     }
 
     private func noteDecline(
@@ -395,7 +433,10 @@ final class DeliveryScheduler {
     /// Ends the scheduler, once no write is running. The caller takes over all frames.
     func removeAll() -> (batches: [Delivery], rows: [QueuedRow]) {
         let batches = attempted
-        for delivery in window.inflight.all { _ = land(delivery) }
+        for delivery in window.inflight.all {
+            routes.removeWitness(of: delivery)
+            _ = land(delivery)
+        }
         retries.removeAll()
         return (batches, lanes.removeAll())
     }

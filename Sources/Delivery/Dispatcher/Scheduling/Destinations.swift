@@ -257,7 +257,9 @@ final class Destinations {
     }
 
     private func effect(of verdict: Verdict, at destination: Destination) -> CircuitBreaker.Effect {
-        guard verdict.isPause, verdict.fault != .undecided else { return .counts }
+        // A `RouteSearch` reports only the failures that are to open the breaker.
+        if verdict.fault == .undecided { return settings.batchesAreRequests ? .opens : .counts }
+        guard verdict.isPause else { return .counts }
         if verdict.fault == .declined, destination.breaker.failures == 0 { return .counts }
         guard verdict.fault == .denied else { return .opens }
         // One denial after a success may concern its rows alone. The next request tells.

@@ -54,6 +54,17 @@ final class RetryQueue {
         awaitsSuccess = true
     }
 
+    /// Likewise for a batch of a ``RouteSearch``, which has seen the rows that its lanes have at present.
+    func add(refused delivery: Delivery, notAfter: Int64, _ now: Int64) {
+        delivery.history.doubts += 1
+        delivery.soonestRetry = delivery.history.doubts == 1 ? now : now.addingSaturating(probeDelay(1))
+        // New rows cause early retries, which must not lengthen the delay.
+        let longest = max(settings.retry.initial.nanoseconds, now - (delivery.history.firstFailure ?? now))
+        add(delivery, until: min(notAfter, now.addingSaturating(min(longest, probeDelay(delivery.history.doubts)))))
+        for lane in lanes.lanes(of: delivery) { lane.watcher = delivery }
+        awaitsSuccess = true
+    }
+
     /// Its destination spaces such retries. A suspect row also has its own delay, so that it uses little of a rate limit.
     func add(declined delivery: Delivery, _ now: Int64) {
         let strikes = delivery.history.strikes

@@ -218,7 +218,7 @@ final class RowLanes {
         }
     }
 
-    private func lanes(of delivery: Delivery) -> [Lane] {
+    func lanes(of delivery: Delivery) -> [Lane] {
         isOrdered ? Set(delivery.rows.map(key(of:))).sorted().compactMap { lanes[$0] } : []
     }
 
@@ -235,6 +235,21 @@ final class RowLanes {
         let lanes = lanes(of: delivery)
         guard lanes.allSatisfy({ $0.oldest == nil }) else { return woken.append(delivery) }
         for lane in lanes { lane.watcher = delivery }
+    }
+
+    /// Ends a row out of turn, unless it has left its lane's memory.
+    /// - Parameters:
+    ///   - copy: of the row.
+    ///   - end: passes the row to the ledger.
+    func end(_ copy: QueuedRow, _ end: (QueuedRow) -> Void) {
+        guard let lane = lanes[key(of: copy)], let index = lane.rows.firstIndex(where: { $0.frame.id == copy.frame.id })
+        else { return }
+        edit(lane) {
+            let row = lane.rows.remove(at: index)
+            lane.bytes -= row.frame.length
+            end(row)
+            ledger.release(row.frame)
+        }
     }
 
     /// Lets the lanes of these rows give again, unless they have a row among the others. The frames must still be valid.
