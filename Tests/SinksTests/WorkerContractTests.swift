@@ -113,6 +113,48 @@ import Testing
         rig.drain()
     }
 
+    /// Delivers the rows 0 and 2 of its one write, refuses row 1, and leaves the others open.
+    final class PartialSink: Sink {
+        let obeysInterruption: Bool
+        var open: (batch: SinkBatch, completion: WriteCompletion)?
+        init(obeysInterruption: Bool) { self.obeysInterruption = obeysInterruption }
+
+        var maxInflight: Int { 1 }
+        var connectsOnOpen: Bool { false }
+
+        func write(_ batch: SinkBatch, completion: WriteCompletion) {
+            completion.end([0, 2])
+            completion.end([1, 2], refusal: "bad")
+            open = (batch, completion)
+        }
+
+        func tick(now: Int64) -> Int64? {
+            if obeysInterruption, open?.batch.isInterrupted == true { open.take()?.completion(.interrupted) }
+            return nil
+        }
+
+        func close() { open?.completion.end([3]) }
+    }
+
+    @Test(arguments: [false, true])
+    func `rows that end within a write count at once, and an edit does not repeat them`(obeys: Bool) async throws {
+        var partial = definition { _, _ in WriteOutcome(.delivered) }
+        partial.makeSink = { _ in PartialSink(obeysInterruption: obeys) }
+        let rig = try SinkRig(partial)
+        try send(rig, 0..<6)
+        await eventually(60, "the ended rows") { rig.counters.success == 2 && rig.counters.failed == 1 }
+        #expect(rig.counters.inflight == 3 && rig.counters.addsUp)
+        let seen = Mutex<[Int]>([])
+        try rig.edit(
+            to: definition { numbers, _ in
+                seen.withLock { $0 += numbers }
+                return WriteOutcome(.delivered)
+            })
+        await eventually(60, "all") { rig.counters.success == 5 }
+        #expect(seen.withLock { $0 } == (obeys ? [3, 4, 5] : [4, 5]) && rig.counters.addsUp)
+        rig.drain()
+    }
+
     @Test func `a disabled action keeps its rows in memory until it is enabled`() async throws {
         let rig = try rig { _, _ in WriteOutcome(.retryable(reason: "closed")) }
         try send(rig, 0..<50)

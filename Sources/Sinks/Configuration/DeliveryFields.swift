@@ -124,6 +124,12 @@ package enum DeliveryFields {
         static let limits = FieldSet("batch", [maximumMessages, maximumBytes, maximumWait])
         static let all = limits.adding([format])
     }
+    /// Whether the action sets a batch's size.
+    static func limitsBatches(_ values: ConfigValues) -> Bool {
+        values[batch].isSet(Batch.maximumMessages) || values[batch].isSet(Batch.maximumBytes)
+            || values[resource].isSet(Resource.batchSize)
+    }
+
     package static let batch = Field(group: "batch", Batch.all, hotReload: true, doc: "Several rows in one write.")
         .with(.plain)
 

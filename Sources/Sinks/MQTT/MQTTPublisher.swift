@@ -51,6 +51,7 @@ final class MQTTPublisher: @unchecked Sendable {
     private var inflight = 0
     /// Whether the window has been asked to release open QoS 2 flows, for this transfer and connection.
     private var hasCheckedFlows = false
+    private var isInterrupted = false
     /// A transfer has waited in vain for its lease to move to the leader, which an earlier version does not ask for.
     private var staysOffLeader = false
     /// The QoS 0 rows that are sent and not confirmed, in order.
@@ -87,7 +88,15 @@ final class MQTTPublisher: @unchecked Sendable {
         group = (0, false)
         resend = (0, 0, 0)
         hasCheckedFlows = false
+        isInterrupted = false
         chosen.request(self)
+    }
+
+    /// The transfer ends when its messages in flight are answered. It must have a result for that.
+    func interrupt() {
+        guard transfer?.isConfirmed.contains(true) == true else { return }
+        isInterrupted = true
+        group.end = next
     }
 
     func close() { leaveSession(isStuck: transfer.take() != nil) }
@@ -207,7 +216,7 @@ final class MQTTPublisher: @unchecked Sendable {
     /// - Returns: false if no row is left.
     private func beginGroup(of transfer: Transfer, _ window: PublishWindow) -> Bool {
         while next < resend.end, transfer.hasResult(next) { next += 1 }
-        guard next < transfer.rows.count else { return false }
+        guard next < transfer.rows.count, !isInterrupted else { return false }
         if next < resend.searchEnd, next < resend.aloneEnd || suspects.isSuspect(transfer.rows[next]) {
             group = (next + 1, true)
         } else {

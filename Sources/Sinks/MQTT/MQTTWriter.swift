@@ -53,6 +53,12 @@ final class MQTTWriter: ServerConnection {
         publisher.client.execute { [publisher] in publisher.start(transfer) }
     }
 
+    func confirmations(of transfer: Transfer) -> Transfer.Confirmations {
+        publisher.client.wait { transfer.confirmations }
+    }
+
+    func interrupt() { publisher.client.execute { [publisher] in publisher.interrupt() } }
+
     func close() {
         poller.unwatch()
         publisher.client.wait { [publisher] in publisher.close() }

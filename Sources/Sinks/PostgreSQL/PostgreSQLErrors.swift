@@ -58,7 +58,8 @@ enum PostgreSQLErrors {
     private static func serverError(_ verdict: Verdict, _ error: PostgreSQLError) -> ServerError {
         ServerError(
             verdict: verdict, code: error.state.map { "SQLSTATE \($0)" },
-            message: error.description + (error.detail.map { "\n" + $0 } ?? ""))
+            message: error.description + (error.detail.map { "\n" + $0 } ?? ""),
+            isConflict: error.state == "40001" || error.state == "40P01", lacksParent: error.state == "23503")
     }
 
     private static func culprit(

@@ -52,6 +52,7 @@ final class PostgreSQLWriter: ServerConnection {
 
     /// A procedure may commit.
     var canRollBack: Bool { !statement.tokens.isCall }
+    var holdsLocks: Bool { true }
 
     var status: ConnectionStatus {
         guard let pipeline = session?.pipeline else {
@@ -200,6 +201,7 @@ final class PostgreSQLWriter: ServerConnection {
     {
         let rows = transfer.rows[row.map { $0..<$0 + 1 } ?? run.rows]
         let error = PostgreSQLErrors.judge(cause, of: rows, statement)
+        if error.isConflict { return takeTransfer()?.end(error) ?? () }
         guard error.concernsOneRow else { return fail(error) }
         if cause.isLockTimeout {
             if run.limits.lockWait > Self.lockWait.brief {

@@ -15,6 +15,8 @@ final class ServerAttempt {
     private static let slowRefusal: Int64 = .second
     /// Witnesses of one attempt that have been refused in an earlier one.
     private static let maxRepeats = 4
+    /// Transfers in a row that lose a conflict, after which the rows wait for a retry. Each halves the next.
+    private static let maxConflicts = 16
 
     let completion: WriteCompletion
     private let batch: SinkBatch
@@ -33,11 +35,15 @@ final class ServerAttempt {
     private var lastDoubt: DeliveryAttempt?
     private var doubtsInARow = 0
     private var repeats = 0
+    private var conflictsInARow = 0
     /// Nil until the batch has had a refusal.
     private var knownDoubts: BatchDoubts?
     private var hasSucceeded = false
     /// The dead letters, and the first one's reason.
     private var refused: (rows: [Int], reason: String?) = ([], nil)
+    /// The rows that have arrived and that the worker has not been told of.
+    private var arrived: [Int] = []
+    private var reportedRefusals = 0
     /// The rows of ``blockedStreams``. They are retried later, while the others go on.
     private var postponed: [Int] = []
     private var blockedStreams: Set<RowStream> = []
@@ -74,16 +80,43 @@ final class ServerAttempt {
         return (sent.map { batch[$0] }, witness != nil)
     }
 
+    var isInterrupted: Bool { batch.isInterrupted }
+
+    /// Ends the rows that the running transfer has confirmed so far.
+    func report(_ confirmations: Transfer.Confirmations) {
+        guard witness == nil else { return }
+        for case let (row, remark?) in confirmations { batch.note(remark, of: sent[row]) }
+        completion.end(confirmations.map { sent[$0.row] })
+    }
+
     /// - Returns: nil if another transfer follows.
     func conclude(_ transfer: Transfer, _ error: ServerError?) -> WriteOutcome? {
-        let result = TransferResult(transfer, error, rows: sent)
-        if let row = witness.take() { take(result, ofWitness: row, isTrial: transfer.isTrial) } else { take(result) }
+        var result = TransferResult(transfer, error, rows: sent)
+        if let row = witness.take() {
+            take(result, ofWitness: row, isTrial: transfer.isTrial)
+        } else {
+            result.postponeRefusals { $0.error.lacksParent && waitsForParent($0.row) }
+            take(result)
+        }
         if let failure = result.failure {
             record(result.open, failure)
-            return outcome(failure.verdict)
+            conflictsInARow += 1
+            guard failure.isConflict, conflictsInARow < Self.maxConflicts else { return outcome(failure.verdict) }
         }
+        if let outcome = advance() { return outcome }
+        // In this order, refusals among successes raise no alarm.
+        completion.end(
+            Array(refused.rows[exchange(&reportedRefusals, with: refused.rows.count)...]), refusal: refused.reason)
+        completion.end(exchange(&arrived, with: []))
+        return nil
+    }
+
+    /// Chooses a witness if the first row needs one.
+    /// - Returns: nil if another transfer follows.
+    private func advance() -> WriteOutcome? {
         while let first = plan.pending.first {
             if early.remove(first) != nil {
+                arrived.append(first)
                 end([first])
                 continue
             }
@@ -164,6 +197,9 @@ final class ServerAttempt {
         record(rows, nil)
         for (row, remark) in result.remarks { batch.note(remark, of: row) }
         plan.noteConfirmed(rows.count)
+        conflictsInARow = 0
+        arrived += rows
+        history.parents.noteStored(rows.lazy.map { [batch] in batch[$0].id })
         end(rows)
         repeatWitnesses(after: rows)
     }
@@ -196,11 +232,18 @@ final class ServerAttempt {
         for (row, error) in refusals {
             record([row], error)
             if error.culprit != .row { history.evidence.noteFault(of: batch[row]) }
+            history.parents.forget(batch[row].id)
         }
         refused.rows += refusals.map(\.row)
         refused.reason = refused.reason ?? refusals.first?.error.verdict.reason
         end(refusals.map(\.row))
         repeatWitnesses(after: refusals.filter(\.error.isPartial).map(\.row))
+    }
+
+    private func waitsForParent(_ row: Int) -> Bool {
+        history.parents.waits(
+            batch[row].id, rowTime: batch[row].eventMilliseconds, wallTime: WallClock.microseconds / 1000,
+            now: MonotonicClock.nanoseconds)
     }
 
     /// The rest of their streams must not overtake them.

@@ -11,6 +11,12 @@ protocol ServerConnection: AnyObject {
     var status: ConnectionStatus { get }
     /// Whether it obeys ``Transfer/isTrial``. A transfer may change that.
     var canRollBack: Bool { get }
+    /// Whether a transfer may lock what other clients need, so that it should be short.
+    var holdsLocks: Bool { get }
+    /// The ``Transfer/confirmations`` of the running transfer, wherever its results are at present.
+    func confirmations(of transfer: Transfer) -> Transfer.Confirmations
+    /// The running transfer may end without sending its other rows.
+    func interrupt()
     /// See ``Sink/idleState``.
     var idleState: QueueHealth.Connection? { get }
     /// Called during a transfer, for what no descriptor announces.
@@ -20,6 +26,9 @@ protocol ServerConnection: AnyObject {
 
 extension ServerConnection {
     var canRollBack: Bool { false }
+    var holdsLocks: Bool { false }
+    func confirmations(of transfer: Transfer) -> Transfer.Confirmations { transfer.confirmations }
+    func interrupt() {}
     var idleState: QueueHealth.Connection? { nil }
     func poll() -> Int64? { nil }
 }
@@ -62,6 +71,10 @@ struct ServerError: Error, Sendable {
     var refusesOnlyTarget = false
     /// The server may have stored a part of the refused row, over that of a later one.
     var isPartial = false
+    /// The server has undone the rows in favour of another transaction. Fewer rows are less likely to meet one.
+    var isConflict = false
+    /// The row refers to one that the server lacks, and that may be on its way.
+    var lacksParent = false
 
     var isRefusal: Bool { if case .permanent = verdict { true } else { false } }
 
@@ -93,6 +106,8 @@ struct ServerError: Error, Sendable {
 ///
 /// `@unchecked Sendable`: until then it belongs to the connection, which may lend it to another thread.
 final class Transfer: @unchecked Sendable {
+    typealias Confirmations = [(row: Int, remark: RowRemark?)]
+
     let rows: [RowFrame]
     /// The server is to judge the rows as always, and then to roll them back.
     let isTrial: Bool
@@ -127,6 +142,9 @@ final class Transfer: @unchecked Sendable {
     func confirm(_ row: Int, isUnaffected: Bool) {
         if isUnaffected { confirm(row, as: .unaffected) } else { confirm(row) }
     }
+
+    /// The rows that are confirmed so far.
+    var confirmations: Confirmations { rows.indices.filter { isConfirmed[$0] }.map { ($0, remarks[$0]) } }
 
     func hasResult(_ row: Int) -> Bool { isConfirmed[row] || errors[row] != nil }
 

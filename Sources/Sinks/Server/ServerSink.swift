@@ -17,6 +17,9 @@ final class ServerSink: Sink {
         case probe((String?) -> Void)
     }
 
+    /// How often the rows that a slow transfer has confirmed are ended.
+    private static let reportInterval: Int64 = 100 * .millisecond
+
     private let connection: any ServerConnection
     private let recorder: AttemptRecorder
     private let timeouts: Timeouts
@@ -24,6 +27,7 @@ final class ServerSink: Sink {
     /// The first one is running. Besides the worker's one write, there are only tests and a probe.
     private var jobs = Deque<Job>()
     private var running: (transfer: Transfer, startedAt: Int64, deadline: TransferDeadline)?
+    private var nextReport: Int64 = 0
     private var isStarting = false
     private let history: ServerHistory
 
@@ -31,7 +35,7 @@ final class ServerSink: Sink {
         _ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts,
         _ settings: WorkerSettings, errorMask: SecretMask
     ) {
-        history = ServerHistory(settings, timeout: timeouts.answer)
+        history = ServerHistory(settings, timeout: timeouts.answer, holdsLocks: connection.holdsLocks)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts
@@ -39,6 +43,8 @@ final class ServerSink: Sink {
     }
 
     var maxInflight: Int { 1 }
+    var batchGrowth: Int { history.limits.size.growth }
+    var limiter: QueueHealth.Limiter? { history.limits.size.limiter(MonotonicClock.nanoseconds) }
     var connectsOnOpen: Bool { false }
     var idleState: QueueHealth.Connection? { connection.idleState }
 
@@ -49,6 +55,7 @@ final class ServerSink: Sink {
 
     func close() {
         connection.close()
+        if let running, case .write(let attempt) = jobs.first { attempt.report(running.transfer.confirmations) }
         jobs.removeAll()
         running = nil
     }
@@ -61,10 +68,23 @@ final class ServerSink: Sink {
         var deadline = known
         deadline.update(status, of: transfer, now: now)
         running = (transfer, startedAt, deadline)
-        guard now >= deadline.time else { return min(deadline.time, now + (delay ?? timeouts.answer.nanoseconds / 16)) }
+        guard now >= deadline.time else {
+            return min(
+                deadline.time, reportProgress(of: transfer, now), now + (delay ?? timeouts.answer.nanoseconds / 16))
+        }
         connection.close()
         transfer.end(timeout(status))
         return now
+    }
+
+    /// - Returns: when to be called again.
+    private func reportProgress(of transfer: Transfer, _ now: Int64) -> Int64 {
+        guard case .write(let attempt) = jobs.first else { return .max }
+        if attempt.isInterrupted { connection.interrupt() }
+        guard now >= nextReport else { return nextReport }
+        attempt.report(connection.confirmations(of: transfer))
+        nextReport = now + Self.reportInterval
+        return nextReport
     }
 
     private func timeout(_ status: ConnectionStatus) -> ServerError {
@@ -82,9 +102,15 @@ final class ServerSink: Sink {
     private func startTransfers() {
         guard !exchange(&isStarting, with: true) else { return }
         defer { isStarting = false }
-        while running == nil, let job = jobs.first, case let now = MonotonicClock.nanoseconds,
-            now >= history.limits.nextStart
-        {
+        while running == nil, let job = jobs.first {
+            if case .write(let attempt) = job, attempt.isInterrupted {
+                jobs.removeFirst()
+                attempt.completion(.interrupted)
+                continue
+            }
+            let now = MonotonicClock.nanoseconds
+            guard now >= history.limits.nextStart else { return }
+            nextReport = now + Self.reportInterval
             let next: (rows: [RowFrame], isWitness: Bool) =
                 if case .write(let attempt) = job { attempt.nextRows(now) } else { ([], false) }
             let isTrial = next.isWitness && connection.canRollBack
@@ -99,10 +125,13 @@ final class ServerSink: Sink {
         guard let ended = running.take(), ended.transfer === transfer else {
             preconditionFailure("A transfer ends once.")
         }
+        let now = MonotonicClock.nanoseconds
         if case .retryable(_, _, .noResponse) = error?.verdict {
             history.limits.noteTimeout(of: transfer)
+        } else if error?.isConflict == true {
+            history.limits.size.noteConflict(rows: transfer.rows.count, now)
         } else if error == nil {
-            history.limits.noteAnswer(after: MonotonicClock.nanoseconds - ended.startedAt)
+            history.limits.noteAnswer(to: transfer, after: now - ended.startedAt, now)
         }
         history.canRollBack = connection.canRollBack
         switch jobs[0] {

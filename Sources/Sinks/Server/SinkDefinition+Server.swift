@@ -37,6 +37,7 @@ extension SinkDefinition {
         worker.readDelivery(action, environment)
         // MQTT has no more packet identifiers.
         worker.batch.maxMessages = min(worker.batch.maxMessages, 65_535)
+        if worker.rateLimit == nil, !DeliveryFields.limitsBatches(action.values) { worker.batch.maxGrowth = 8 }
         worker.limitsRateOfRows = limitsRateOfRows
         if limitsRateOfRows {
             worker.batch.maxMessages = min(worker.batch.maxMessages, RequestPacer(worker.rateLimit).count(in: .second))

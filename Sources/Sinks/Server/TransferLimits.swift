@@ -1,24 +1,25 @@
 import Dispatcher
 import RowQueue
 
-/// How large a transfer may be, and when it may start: by `batch`, by a `rate_limit` of rows, and by what the link has carried
-/// within the timeout. Pure: times are parameters, in monotonic nanoseconds.
+/// How large a transfer may be, and when it may start: by `batch`, by a `rate_limit` of rows, by its ``TransferSize``, and by
+/// what the link has carried within the timeout. Pure: times are parameters, in monotonic nanoseconds.
 struct TransferLimits {
     /// With a rate limit, a transfer has the rows of one round trip, or of this time.
     private static let minBurstTime: Int64 = 20 * .millisecond
 
+    var size: TransferSize
     private let batch: BatchSettings
     private let timeout: Int64
     private var pacer: RequestPacer
     /// Halved by a timeout, and doubled by a quick transfer that it has cut short.
-    private var maxBytes: Int
+    private var maxBytes = Int.max
     private var wasCut = false
     /// Of the last two transfers. One alone may include a login.
     private var durations: (last: Int64, previous: Int64) = (0, 0)
 
-    init(_ settings: WorkerSettings, timeout: Duration) {
+    init(_ settings: WorkerSettings, timeout: Duration, holdsLocks: Bool) {
         batch = settings.batch
-        maxBytes = batch.maxBytes
+        size = TransferSize(batch, timeout: timeout.nanoseconds, holdsLocks: holdsLocks)
         pacer = RequestPacer(settings.limitsRateOfRows ? settings.rateLimit : nil)
         self.timeout = timeout.nanoseconds
     }
@@ -28,24 +29,27 @@ struct TransferLimits {
     /// The first of the rows that fit; at least one.
     mutating func fit(_ rows: [Int], of all: SinkBatch) -> [Int] {
         let roundTrip = min(durations.last, durations.previous)
-        let count = min(batch.maxMessages, pacer.count(in: max(Self.minBurstTime, roundTrip + roundTrip / 4)))
+        let count = min(size.maxRows, pacer.count(in: max(Self.minBurstTime, roundTrip + roundTrip / 4)))
         // At its first attempt, a batch is within its own limits.
-        guard rows.count > count || maxBytes < batch.maxBytes || all.attempt > 1 else { return rows }
-        var room = maxBytes
+        guard rows.count > count || maxBytes < batch.maxBytes || size.hasGrown || all.attempt > 1 else { return rows }
+        var room = min(maxBytes, size.maxBytes)
         let fitting = rows.prefix(count).prefix { row in
             room -= all[row].requestLength
             return room >= 0 || row == rows[0]
         }
-        wasCut = room < 0
+        wasCut = room < 0 && maxBytes < size.maxBytes
         return Array(fitting)
     }
 
     mutating func noteStart(rows: Int, _ now: Int64) { pacer.requestStarted(now, cost: rows) }
 
     /// The server has answered a transfer.
-    mutating func noteAnswer(after duration: Int64) {
+    mutating func noteAnswer(to transfer: Transfer, after duration: Int64, _ now: Int64) {
+        if !transfer.rows.isEmpty, !transfer.isConfirmed.contains(false) {
+            size.noteSuccess(rows: transfer.rows.count, bytes: transfer.bytes, duration: duration, now)
+        }
         durations = (duration, durations.last)
-        if exchange(&wasCut, with: false), duration < timeout / 4 { maxBytes = min(batch.maxBytes, 2 * maxBytes) }
+        if exchange(&wasCut, with: false), duration < timeout / 4 { maxBytes *= 2 }
     }
 
     /// The link may be too slow for so many bytes, or the server for so many rows.

@@ -43,4 +43,17 @@ struct TransferResult {
             refusals.sort { $0.row < $1.row }
         }
     }
+
+    /// Turns these refusals into obstructions, so that their rows are tried again later.
+    mutating func postponeRefusals(where mayPass: (RowError) -> Bool) {
+        for refusal in exchange(&refusals, with: []) {
+            guard mayPass(refusal) else {
+                refusals.append(refusal)
+                continue
+            }
+            var error = refusal.error
+            error.verdict = .obstructed(reason: error.verdict.reason ?? "")
+            obstructions.append((refusal.row, error))
+        }
+    }
 }

@@ -208,8 +208,10 @@ final class WebhookSink: Sink {
         case .permanent(let reason) where attempt.wasSent: request.split?.advance(refusal: reason)
         default: return split.outcome(rest: attempt.verdict, batchCount: batch.count)
         }
-        request.write?.completion.notePart(attempt.verdict, rows: attempt.rows)
-        return sendNextPart(request, batch)
+        if attempt.verdict == .delivered || attempt.rows == 1 {
+            request.write?.completion.end(request.rows, refusal: attempt.verdict.reason)
+        }
+        return batch.isInterrupted ? .interrupted : sendNextPart(request, batch)
     }
 
     private func record(_ attempt: DeliveryAttempt, _ batch: SinkBatch) {

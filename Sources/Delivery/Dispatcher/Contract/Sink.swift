@@ -7,11 +7,16 @@ package protocol Sink: AnyObject {
     func open() throws(SinkFailure)
     /// Calls `completion` once, at once or later. The batch's rows are valid until then.
     func write(_ batch: SinkBatch, completion: WriteCompletion)
-    /// Cancels the writes, whose completions are not called. Also called if ``open()`` has failed.
+    /// Cancels the writes, whose completions are not called. It may still end rows that have their answer. Also called if
+    /// ``open()`` has failed.
     func close()
 
     /// A limit on concurrent writes besides the worker's. It may change between writes.
     var maxInflight: Int { get }
+    /// The factor by which a batch may exceed its limits, at most ``BatchSettings/maxGrowth``.
+    var batchGrowth: Int { get }
+    /// What keeps it from taking rows faster, if it knows that better than the worker.
+    var limiter: QueueHealth.Limiter? { get }
     /// Work that is due by time alone, such as a sync.
     /// - Parameter now: monotonic nanoseconds, like the result.
     /// - Returns: when to be called again; nil if there is no need.
@@ -32,6 +37,8 @@ extension Sink {
     package func open() throws(SinkFailure) {}
     package func close() {}
     package var maxInflight: Int { .max }
+    package var batchGrowth: Int { 1 }
+    package var limiter: QueueHealth.Limiter? { nil }
     package func tick(now: Int64) -> Int64? { nil }
     package var connectsOnOpen: Bool { true }
     package var idleState: QueueHealth.Connection? { nil }
@@ -48,6 +55,9 @@ package struct WriteOutcome: Sendable, Equatable {
     package let except: [Int]
     /// Those exceptions that are not to be retried, and why. The verdict applies to the others.
     package let refusal: Refusal?
+
+    /// For a batch that ``SinkBatch/isInterrupted``. It says nothing about the rows that have not ended.
+    package static let interrupted = WriteOutcome(.retryable(reason: "the write was interrupted"))
 
     package struct Refusal: Sendable, Equatable {
         /// In ascending order.
@@ -70,7 +80,7 @@ package struct WriteOutcome: Sendable, Equatable {
 
 protocol WriteObserver: AnyObject {
     func finished(_ batch: SinkBatch, _ outcome: WriteOutcome)
-    func finishedPart(_ verdict: Verdict, rows: Int)
+    func ended(_ rows: [Int], of batch: SinkBatch, refusal: String?)
     func startedFollowUp()
     func requestTick()
 }
@@ -82,8 +92,14 @@ package struct WriteCompletion {
 
     package func callAsFunction(_ outcome: WriteOutcome) { observer.finished(batch, outcome) }
 
-    /// A request with some of the rows has ended. Operators see that at once, though the rows end with the whole write.
-    package func notePart(_ verdict: Verdict, rows: Int) { observer.finishedPart(verdict, rows: rows) }
+    /// Ends some rows while the write continues, so that they are counted at once and are not sent again if it is cancelled.
+    /// They keep their positions and stay valid, and the write's outcome must say the same of them.
+    /// - Parameters:
+    ///   - rows: positions in the batch. Those that have ended already are ignored.
+    ///   - refusal: why they are dead letters; nil if they have arrived.
+    package func end(_ rows: [Int], refusal: String? = nil) {
+        if !rows.isEmpty { observer.ended(rows, of: batch, refusal: refusal) }
+    }
 
     /// The write continues with another request, which counts against the rate limit.
     package func noteFollowUp() { observer.startedFollowUp() }

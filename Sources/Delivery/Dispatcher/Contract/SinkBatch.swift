@@ -23,6 +23,8 @@ package final class SinkBatch {
     private(set) var remarks: [DeliveryID: RowRemark] = [:]
     /// Set by a sink: the next attempt is to have the next rows of the same order keys too, even beyond the batch's limits.
     package var wantsLaterRows = false
+    /// The action is being edited, moved or stopped. A write that takes several requests is to start no further one.
+    package internal(set) var isInterrupted = false
     /// What the sink wants to know of it at its next attempt.
     package var sinkNotes: AnyObject?
     /// Its index in the scheduler's set that has it.
@@ -62,6 +64,7 @@ package final class SinkBatch {
         frames.removeAll(keepingCapacity: frames.capacity <= 16_384)
         attempt = 0
         wantsLaterRows = false
+        isInterrupted = false
         sinkNotes = nil
         lastAttempt = nil
         successStatus = nil

@@ -46,6 +46,8 @@ package struct SinkStatus: Sendable {
     package internal(set) var refusedRows = 0
     /// How many requests may be in flight at this moment.
     package internal(set) var concurrencyLimit = 1
+    /// Whether a write may have several rows.
+    package internal(set) var isBatched = false
     /// Whether its action has `reply`.
     package internal(set) var replies = false
     /// Nil for a sink that sends no requests.

@@ -5,6 +5,8 @@ final class Delivery {
     let batch = SinkBatch()
     /// The batch's rows.
     private(set) var rows: [QueuedRow] = []
+    /// The number of those that have not ended.
+    private(set) var openRows = 0
     private(set) var bytes = 0
     /// Without the rows' origins, which are not sent.
     private(set) var requestBytes = 0
@@ -112,15 +114,24 @@ final class Delivery {
 
     func append(_ row: QueuedRow) {
         rows.append(row)
+        if !row.hasEnded { openRows += 1 }
         batch.frames.append(row.frame)
         bytes += row.frame.length
         requestBytes += row.frame.requestLength
         queuedAt = min(queuedAt, row.queuedAt)
     }
 
+    /// - Returns: false if it has ended already.
+    func markEnded(_ row: Int) -> Bool {
+        guard !exchange(&rows[row].hasEnded, with: true) else { return false }
+        openRows -= 1
+        return true
+    }
+
     func replaceRows(with rest: [QueuedRow]) {
         rows.removeAll(keepingCapacity: rows.capacity <= 16_384)
         batch.frames.removeAll(keepingCapacity: true)
+        openRows = 0
         bytes = 0
         requestBytes = 0
         queuedAt = .max

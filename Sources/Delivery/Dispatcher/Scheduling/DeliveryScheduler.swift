@@ -139,6 +139,40 @@ final class DeliveryScheduler {
 
     // MARK: Outcomes
 
+    /// Ends rows of a write that continues.
+    /// - Parameter refusal: nil if they have arrived.
+    func end(_ rows: [Int], of batch: SinkBatch, refusal: String?) -> Report? {
+        guard let delivery = window.inflight[batch], delivery.witness == nil,
+            case let rows = rows.filter(delivery.markEnded), !rows.isEmpty
+        else { return nil }
+        window.rows -= rows.count
+        for row in rows {
+            ledger.change(batch[row].use) { counters in
+                counters.inflight -= 1
+                counters.queuing += 1
+                if refusal == nil, batch.attempt > 1 { counters.retriedSuccess += 1 }
+            }
+            if refusal == nil { ledger.deliver(batch[row], of: batch) } else { fail(batch[row], cause: nil, of: batch) }
+        }
+        return Report(failed: refusal.map { (rows.count, $0) }, hasDelivered: refusal == nil)
+    }
+
+    /// Asks the running writes to end early. The run must not go on.
+    func interruptWrites() { for delivery in window.inflight.all { delivery.batch.isInterrupted = true } }
+
+    /// Ends a write without a verdict. Its open rows wait for the next run.
+    func cancel(_ batch: SinkBatch) {
+        guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
+        routes.removeWitness(of: delivery)
+        _ = land(delivery)
+        guard delivery.openRows > 0 else { return end(delivery) { _ in } }
+        if delivery.openRows < batch.count {
+            let open = delivery.rows.indices.filter { !delivery.rows[$0].hasEnded }
+            endFirstRows(of: delivery, WriteOutcome(.delivered, delivered: batch.count, except: open))
+        }
+        retries.add(delivery, until: .max)
+    }
+
     func complete(_ batch: SinkBatch, _ outcome: WriteOutcome, now: Int64) -> Report {
         guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
         let destination = land(delivery)
@@ -151,8 +185,13 @@ final class DeliveryScheduler {
         if outcome.delivered > 0, outcome.verdict != .delivered || outcome.refusal != nil,
             outcome.delivered < batch.count || !outcome.except.isEmpty
         {
+            if let refusal = outcome.refusal,
+                case let count = refusal.rows.count(where: { !delivery.rows[$0].hasEnded }),
+                count > 0
+            {
+                report.failed = (count, refusal.reason)
+            }
             endFirstRows(of: delivery, outcome)
-            report.failed = outcome.refusal.map { ($0.rows.count, $0.reason) }
             report.hasDelivered = outcome.except.count < outcome.delivered
         }
         lastFailure = outcome.verdict.reason
@@ -176,7 +215,7 @@ final class DeliveryScheduler {
             end(delivery) { ledger.deliver($0, of: batch) }
         case .permanent(let reason):
             destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            report.failed = ((report.failed?.rows ?? 0) + batch.count, reason)
+            report.failed = ((report.failed?.rows ?? 0) + delivery.openRows, reason)
             fail(delivery, cause: nil)
         case .obstructed(let reason):
             destinations.succeeded(destination, startedAt: batch.startedAt, now)
@@ -357,6 +396,7 @@ final class DeliveryScheduler {
             let isRefused = index == refused.first
             if isRefused { refused.removeFirst() }
             if index >= outcome.delivered || isExcepted && !isRefused {
+                assert(!row.hasEnded, "An outcome agrees with the rows that have ended.")
                 rest.append(row)
             } else {
                 ended.append((row, isExcepted))
@@ -365,12 +405,13 @@ final class DeliveryScheduler {
         lanes.release(ended.map(\.row), except: rest)
         delivery.replaceRows(with: rest)
         for (row, isRefused) in ended {
+            defer { ledger.release(row.frame) }
+            guard !row.hasEnded else { continue }
             if isRefused {
                 fail(row.frame, cause: nil, of: delivery.batch)
             } else {
                 ledger.deliver(row.frame, of: delivery.batch)
             }
-            ledger.release(row.frame)
         }
     }
 
@@ -394,7 +435,7 @@ final class DeliveryScheduler {
     private func end(_ delivery: Delivery, _ endRow: (RowFrame) -> Void) {
         lanes.release(delivery.rows)
         for row in delivery.rows {
-            endRow(row.frame)
+            if !row.hasEnded { endRow(row.frame) }
             ledger.release(row.frame)
         }
         if let key = delivery.savedKey { ledger.exit.settled.batchKeys.append(key) }
@@ -403,7 +444,7 @@ final class DeliveryScheduler {
     }
 
     private func count(_ rows: [QueuedRow], _ body: (inout SinkCounters) -> Void) {
-        for row in rows { ledger.change(row.frame.use, body) }
+        for row in rows where !row.hasEnded { ledger.change(row.frame.use, body) }
     }
 
     // MARK: Waiting batches
@@ -430,13 +471,10 @@ final class DeliveryScheduler {
         fail(delivery, cause: RowFailure.skippedCause)
     }
 
-    /// Ends the scheduler, once no write is running. The caller takes over all frames.
+    /// Ends the scheduler, once all writes have ended or are cancelled. The caller takes over all frames.
     func removeAll() -> (batches: [Delivery], rows: [QueuedRow]) {
         let batches = attempted
-        for delivery in window.inflight.all {
-            routes.removeWitness(of: delivery)
-            _ = land(delivery)
-        }
+        assert(window.inflight.isEmpty, "No write is running.")
         retries.removeAll()
         return (batches, lanes.removeAll())
     }

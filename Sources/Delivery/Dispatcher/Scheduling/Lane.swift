@@ -10,6 +10,8 @@ struct QueuedRow {
     var part = BatchPart()
     /// In a batch: it belongs to a side lane.
     var isDiverted = false
+    /// In a running write: it has its outcome, and only its frame is still needed.
+    var hasEnded = false
 }
 
 /// The half of a failing batch that a row belongs to. Rows of different parts share no batch.

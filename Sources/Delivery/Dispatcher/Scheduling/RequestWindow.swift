@@ -3,8 +3,8 @@ struct RequestWindow {
     private static let overdueCheckInterval: Int64 = 100 * .millisecond
 
     private(set) var inflight = DeliverySet()
-    /// Of those batches.
-    private(set) var rows = 0
+    /// Of those batches, without the ones that have ended.
+    var rows = 0
     /// See ``Sink/maxInflight``.
     var sinkLimit = Int.max
 
@@ -65,7 +65,7 @@ struct RequestWindow {
 
     mutating func end(_ delivery: Delivery) {
         inflight.remove(delivery)
-        rows -= delivery.rows.count
+        rows -= delivery.openRows
         if exchange(&delivery.history.isOverdue, with: false) { overdue -= 1 }
         if delivery.history.isForFailingDestination { forFailing -= 1 }
     }

@@ -6,6 +6,7 @@ import RowQueue
 /// lane that does not move keeps only its first rows there. Confined to the worker's thread. [ADR-0037]
 final class RowLanes {
     private let settings: WorkerSettings
+    private var limits: BatchSettings
     private let ledger: RowLedger
     private let destinations: Destinations
     private var lanes: [UInt64: Lane] = [:]
@@ -23,6 +24,7 @@ final class RowLanes {
 
     init(_ settings: WorkerSettings, _ ledger: RowLedger, _ destinations: Destinations) {
         self.settings = settings
+        limits = settings.batch
         self.ledger = ledger
         self.destinations = destinations
     }
@@ -53,7 +55,7 @@ final class RowLanes {
         var isPossible = true
         chunk.buffer.forEachFrame { frame in
             let row = QueuedRow(frame: frame, queuedAt: queuedAt, destination: destination(of: frame))
-            if !delivery.takes(row, settings.batch) || isOrdered && lanes[key(of: frame, row.destination)] != nil {
+            if !delivery.takes(row, limits) || isOrdered && lanes[key(of: frame, row.destination)] != nil {
                 isPossible = false
             }
             delivery.append(row)
@@ -190,15 +192,23 @@ final class RowLanes {
 
     // MARK: Batches
 
+    /// See ``Sink/batchGrowth``. The limits never shrink, so that a large batch that awaits evidence keeps its room for it.
+    func growBatches(by factor: Int) {
+        if factor > 1, factor * settings.batch.maxMessages > limits.maxMessages {
+            limits.maxMessages = factor * settings.batch.maxMessages
+            limits.maxBytes = factor * settings.batch.maxBytes
+        }
+    }
+
     /// Moves ready rows of a destination into an empty batch.
     func fill(_ delivery: Delivery, from destination: Destination) {
         var passed: Lane?
         var passes = 0
-        while delivery.rows.count < settings.batch.maxMessages, passes < 64, let lane = destination.ready.first,
+        while delivery.rows.count < limits.maxMessages, passes < 64, let lane = destination.ready.first,
             lane !== passed
         {
             let count = delivery.rows.count
-            move(from: lane, to: delivery) { delivery.takes($0, settings.batch) }
+            move(from: lane, to: delivery) { delivery.takes($0, limits) }
             guard delivery.rows.count == count else { continue }
             passed = passed ?? lane
             passes += 1
@@ -225,13 +235,13 @@ final class RowLanes {
     /// Adds the next rows of a batch's lanes to it, as far as it has room.
     func extend(_ delivery: Delivery) {
         for lane in lanes(of: delivery) {
-            move(from: lane, to: delivery) { _ in delivery.hasRoomForEvidence(settings.batch) }
+            move(from: lane, to: delivery) { _ in delivery.hasRoomForEvidence(limits) }
         }
     }
 
     /// Has the batch listed in ``woken`` as soon as ``extend(_:)`` may add a row to it.
     func watch(_ delivery: Delivery) {
-        guard delivery.hasRoomForEvidence(settings.batch) else { return }
+        guard delivery.hasRoomForEvidence(limits) else { return }
         let lanes = lanes(of: delivery)
         guard lanes.allSatisfy({ $0.oldest == nil }) else { return woken.append(delivery) }
         for lane in lanes { lane.watcher = delivery }
@@ -310,7 +320,7 @@ final class RowLanes {
     private var share: Int { share(among: deferringLanes) }
 
     private func share(among count: Int) -> Int {
-        min(settings.memoryBytes / 4 / max(1, count), max(1 << 20, settings.batch.maxBytes))
+        min(settings.memoryBytes / 4 / max(1, count), max(1 << 20, limits.maxBytes))
     }
 
     private static func isDeferrable(_ frame: RowFrame) -> Bool {

@@ -92,6 +92,8 @@ package struct BatchSettings: Sendable {
 
     package var maxMessages = 1
     package var maxBytes = 1 << 20
+    /// The factor by which a sink may raise both limits while its server's latency holds it back.
+    package var maxGrowth = 1
     /// How long a batch that is not full waits for more rows.
     package var maxWait: Duration = .zero
     package var format = Format.jsonArray

@@ -195,12 +195,14 @@ final class DeliveryRun {
     }
 
     /// What keeps the queued rows from being sent sooner.
-    func limiter(_ now: Int64) -> QueueHealth.Limiter? {
+    func limiter(of sink: (any Sink)?, _ now: Int64) -> QueueHealth.Limiter? {
         let window = scheduler.window
-        guard ledger.rows > window.rows else { return nil }
+        guard ledger.rows > window.rows else { return ledger.rows > 0 ? sink?.limiter : nil }
         if scheduler.isPaused { return .pause }
         if scheduler.destinations.isBlocked(now) { return .breaker }
         if window.isRateLimited(now) { return .rateLimit }
+        // Without order keys, it would have no more writes at once.
+        if window.inflight.count >= window.sinkLimit { return sink?.limiter ?? .receiver }
         if scheduler.destinations.hasTurn { return .receiver }
         if scheduler.lanes.heldRows > 0, window.rows > 0 || scheduler.lastFailure == nil { return .order }
         guard let first = scheduler.waiting.all.first else { return nil }
@@ -213,6 +215,7 @@ final class DeliveryRun {
     /// - Returns: the other rows, oldest first.
     func end() -> [RowChunk] {
         if lease.isHandedOver { ledger.exit.settled.batchKeys += saver?.unusedKeys ?? [] }
+        for delivery in scheduler.window.inflight.all { scheduler.cancel(delivery.batch) }
         settle(isFinal: true)
         feed.removeUnreadDropped()
         let (batches, queued) = scheduler.removeAll()

@@ -18,6 +18,7 @@ struct Handover {
     /// For rows that cannot be rendered again, such as a file's lines.
     private static let editFlush: Int64 = 5 * .second
     private static let removalFlush: Int64 = 30 * .second
+    private static let lastWrites: Int64 = 2 * .second
 
     /// When the edit, removal or stop began.
     private var since: Int64?
@@ -55,7 +56,9 @@ struct Handover {
             isStopping
             ? stopFlush
             : orders.mode == .removed && (isRowless || losesRows) ? Self.removalFlush : isRowless ? Self.editFlush : 0
-        let end = min(since.addingSaturating(time), orders.stopAt ?? .max)
+        // The last writes need time to finish, or the next start would repeat them.
+        let lastStart = orders.stopAt.map { losesRows ? $0 : $0 - min(Self.lastWrites, max(0, $0 - since) / 2) }
+        let end = min(since.addingSaturating(time), lastStart ?? .max)
         hasFlushed =
             now >= end || state.isEmpty && (orders.isConfirmed || orders.stopAt != nil)
             || !losesRows && (state.isStuck || state.isPaused)

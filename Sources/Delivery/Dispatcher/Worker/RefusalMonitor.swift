@@ -8,8 +8,6 @@ struct RefusalMonitor {
 
     private(set) var rows = 0
     private(set) var problem: QueueHealth.Problem?
-    /// Rows that were refused alone, and whose batch is still being halved.
-    private var pendingRows = 0
     private var lastAnswer = ""
 
     /// - Returns: whether ``problem`` has changed.
@@ -17,16 +15,6 @@ struct RefusalMonitor {
         guard !report.hasDelivered else { return noteDelivery(logger) }
         guard let (count, reason) = report.failed else { return false }
         rows += count
-        pendingRows = max(0, pendingRows - count)
-        return noteRefusal(reason, sink: sink, logger)
-    }
-
-    /// For one request of a batch that is being halved.
-    /// - Returns: whether ``problem`` has changed.
-    mutating func note(part verdict: Verdict, rows count: Int, sink: String, _ logger: Logger) -> Bool {
-        guard let reason = verdict.reason else { return noteDelivery(logger) }
-        guard count == 1 else { return false }
-        pendingRows += 1
         return noteRefusal(reason, sink: sink, logger)
     }
 
@@ -35,7 +23,6 @@ struct RefusalMonitor {
 
     private mutating func noteDelivery(_ logger: Logger) -> Bool {
         rows = 0
-        pendingRows = 0
         guard problem != nil else { return false }
         problem = nil
         logger.notice("The receiver accepts rows again.")
@@ -43,7 +30,7 @@ struct RefusalMonitor {
     }
 
     private mutating func noteRefusal(_ reason: String, sink: String, _ logger: Logger) -> Bool {
-        guard rows + pendingRows >= Self.alarmThreshold else { return false }
+        guard rows >= Self.alarmThreshold else { return false }
         if problem == nil {
             logger.warning("The receiver refuses every row.", metadata: ["sink.reason": "\(reason)"])
         } else if reason == lastAnswer {

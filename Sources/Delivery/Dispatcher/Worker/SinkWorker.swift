@@ -87,7 +87,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             if exchange(&idleState, with: state) != state || reporter.connection == .connecting { reporter.note(state) }
             deadline = min(deadline, now + .second)
         }
-        deadline = min(deadline, reporter.publish(run, probed: connection.probed, heldSince: round.congestedSince, now))
+        deadline = min(deadline, reporter.publish(run, connection, heldSince: round.congestedSince, now))
         return deadline > now && inbox.prepareToSleep(sleep, isReportingDrops: reporter.isReportingLoss)
             ? deadline : now
     }
@@ -148,6 +148,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         let end = now + 100 * .millisecond
         while let sink = connection.sink, now < end {
             run.scheduler.window.sinkLimit = run.lease.slots.share(of: sink.maxInflight)
+            run.scheduler.lanes.growBatches(by: sink.batchGrowth)
             guard let batch = run.nextBatch(now) else { break }
             let writes = run.runningWrites
             isWriting = true
@@ -156,7 +157,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             guard run.runningWrites < writes else { continue }
             now = control.runtime.nanoseconds
             run.settle()
-            _ = reporter.publish(run, probed: nil, heldSince: round.congestedSince, now)
+            _ = reporter.publish(run, connection, heldSince: round.congestedSince, now)
         }
         return run.finishRound(now, canSend: connection.sink != nil)
     }
@@ -177,13 +178,15 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             return
         }
         guard let run else { return }
+        if batch.isInterrupted, outcome == .interrupted { return run.scheduler.cancel(batch) }
         let report = run.scheduler.complete(batch, outcome, now: now)
         reporter.note(outcome.verdict, report, hasDestinations: run.scheduler.destinations.areSeveral, now)
     }
 
-    func finishedPart(_ verdict: Verdict, rows: Int) {
-        reporter.note(part: verdict, rows: rows, control.runtime.nanoseconds)
-        requestTick()
+    func ended(_ rows: [Int], of batch: SinkBatch, refusal: String?) {
+        guard let report = run?.scheduler.end(rows, of: batch, refusal: refusal) else { return }
+        reporter.note(part: report, control.runtime.nanoseconds)
+        markReady()
     }
 
     func requestTick() { if !isWriting { markReady() } }
@@ -209,6 +212,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
     private func quiesce(_ run: DeliveryRun, _ orders: WorkerControl.Orders, _ now: Int64) -> Int64 {
         inbox.withBuffer { $0.withdrawStored() }
         takeDrops(for: run, now)
+        run.scheduler.interruptWrites()
         run.settle()
         let end = handover.quiesce(
             for: orders, running: version, reporter.receiver, isHandedOver: run.lease.isHandedOver, now)

@@ -32,7 +32,7 @@ struct UnaffectedMonitor {
     mutating func update(_ now: Int64, _ logger: Logger) -> Bool {
         let hadProblem = problem != nil
         if areMany, !hadProblem {
-            logger.warning("The statement affects no row for many rows.", metadata: ["sink.records": "\(unaffected)"])
+            logger.warning("Many rows have no effect on the server.", metadata: ["sink.records": "\(unaffected)"])
             problem = QueueHealth.Problem(
                 Alarms.actions.rowsUnaffected, (unaffected: unaffected, delivered: delivered),
                 flag: "rows without effect")

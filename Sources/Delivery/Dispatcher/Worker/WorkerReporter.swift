@@ -56,9 +56,11 @@ struct WorkerReporter {
         if let reason = verdict.reason { report.lastError = (reason, now) }
     }
 
-    mutating func note(part verdict: Verdict, rows: Int, _ now: Int64) {
-        if refusals.note(part: verdict, rows: rows, sink: sinkID, logger) { report.health.problems = problems }
-        if let reason = verdict.reason { report.lastError = (reason, now) }
+    /// For rows that have ended while their write continues.
+    mutating func note(part: DeliveryScheduler.Report, _ now: Int64) {
+        if part.hasDelivered { receiver.note(.delivered, part, hasDestinations: false, now, logger) }
+        if refusals.note(part, sink: sinkID, logger) { report.health.problems = problems }
+        if let reason = part.failed?.reason { report.lastError = (reason, now) }
     }
 
     mutating func note(_ ended: RowExit.Report, _ now: Int64) {
@@ -94,7 +96,7 @@ struct WorkerReporter {
     }
 
     /// - Returns: when to be called again.
-    mutating func publish(_ run: DeliveryRun?, probed: ProbeResult?, heldSince: Int64, _ now: Int64) -> Int64 {
+    mutating func publish(_ run: DeliveryRun?, _ sink: SinkConnection, heldSince: Int64, _ now: Int64) -> Int64 {
         if let run { collect(run, now) }
         var hasNewProblems = losses.update(
             heldSince: heldSince, reason: lastFailure ?? connection.reason, now: now, logger)
@@ -110,13 +112,13 @@ struct WorkerReporter {
             report.oldest = now
         }
         if hasNewProblems { report.health.problems = problems }
-        report.probed = probed
+        report.probed = sink.probed
         report.concurrencyLimit = run?.scheduler.window.limit ?? report.concurrencyLimit
         report.nextAttempt = run?.scheduler.nextAttempt(now)
         report.health.connection = connection
         report.health.faultPause = receiver.faultPause
         report.health.refusedRows = refusals.rows
-        report.health.limiter = run?.limiter(now)
+        report.health.limiter = run?.limiter(of: sink.sink, now)
         report.health.isUnreachable = receiver.isUnreachable
         report.health.isFull = heldSince != 0
         // Before the counters, so that those who see them see the state too.

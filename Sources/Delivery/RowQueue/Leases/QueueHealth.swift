@@ -41,8 +41,9 @@ package struct QueueHealth: Sendable, Equatable {
 
     /// What keeps queued rows from being sent faster.
     package enum Limiter: String, Sendable {
-        case order, receiver, breaker, pause
+        case order, receiver, breaker, pause, conflicts
         case rateLimit = "rate_limit"
+        case batchSize = "batch_size"
     }
 
     package var connection = Connection.connecting

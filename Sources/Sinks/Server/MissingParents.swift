@@ -1,0 +1,51 @@
+import Dispatcher
+import RowQueue
+
+/// Decides how long a row waits for the row that its foreign key names, which another action or program may be about to store.
+/// Pure: `now` is in monotonic nanoseconds, and the other times in milliseconds since 1970. [ADR-0070]
+///
+/// A waiting row holds up its order key. So once a row has waited in vain, the rows that were queued when it began do not wait
+/// again, since their parents have had as much time. That ends when waiting helps a row.
+struct MissingParents {
+    static let maxWait: Int64 = 10 * .second
+    private static let maxRows = 1 << 16
+    /// Rows can end unnoticed, as by expiring. After this time they may be forgotten.
+    private static let retention: Int64 = 600 * .second
+
+    /// From each row's first refusal.
+    private var waits: [DeliveryID: (since: Int64, wallTime: Int64)] = [:]
+    /// Rows up to `rowTime` do not wait. It lapses without refusals, since an outage may have held up the parents too.
+    private var waited: (rowTime: Int64, until: Int64)?
+    private var nextCleanup = Int64.min
+
+    /// The server has refused the row for lack of its parent.
+    /// - Returns: whether it is to be tried again.
+    mutating func waits(_ row: DeliveryID, rowTime: Int64, wallTime: Int64, now: Int64) -> Bool {
+        var coveredTime = waited.flatMap { now < $0.until ? $0.rowTime : nil } ?? .min
+        if let wait = waits[row] {
+            guard now - wait.since >= Self.maxWait else { return true }
+            coveredTime = max(coveredTime, wait.wallTime)
+        } else if rowTime > coveredTime, hasRoom(now) {
+            waits[row] = (now, wallTime)
+            return true
+        }
+        waited = (coveredTime, now + Self.maxWait)
+        return false
+    }
+
+    mutating func noteStored(_ rows: some Sequence<DeliveryID>) {
+        guard !waits.isEmpty else { return }
+        for row in rows where waits.removeValue(forKey: row) != nil { waited = nil }
+    }
+
+    /// The row has become a dead letter.
+    mutating func forget(_ row: DeliveryID) { waits[row] = nil }
+
+    private mutating func hasRoom(_ now: Int64) -> Bool {
+        if now >= nextCleanup {
+            waits = waits.filter { now - $0.value.since < Self.retention }
+            nextCleanup = now + Self.maxWait
+        }
+        return waits.count < Self.maxRows
+    }
+}
