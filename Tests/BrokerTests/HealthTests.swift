@@ -115,6 +115,21 @@ struct HealthTests {
         #expect(health.next?.contains(advice) == true)
     }
 
+    @Test(arguments: [("receiver", "Speed up the receiver:"), ("batch_size", "Raise or"), ("conflicts", "Reduce")])
+    func `an action that batches is not told to begin with that`(limiter: String, advice: String) {
+        var facts = ActionFacts()
+        facts.laggingBy = limiter
+        facts.isBatched = true
+        #expect(Health.ofAction("mysql:a", ClusterFacts(["n1": facts])).next?.hasPrefix(advice) == true)
+    }
+
+    @Test func `an action whose first request has no answer is not idle`() {
+        var facts = ActionFacts()
+        facts.awaitsResponse = true
+        let health = Health.ofAction("http:a", ClusterFacts(["n1": facts]))
+        #expect(health.state == .unknown && health.message.contains("waiting for a response"))
+    }
+
     @Test func `a paused action fails once it drops rows`() {
         var facts = ActionFacts()
         facts.isPaused = true

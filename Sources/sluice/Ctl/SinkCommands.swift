@@ -193,6 +193,8 @@ extension SinkRecord {
         "order":
             "rows are waiting for earlier rows with their order key; another `order` or a `batch` sends more at once",
         "receiver": "the receiver responds no faster, or requests are waiting for a retry",
+        "batch_size": "one batch is sent at a time, and each has the size that the action sets",
+        "conflicts": "its transactions conflict with others, so they are small and some are repeated",
         "rate_limit": "the action's rate limit is reached",
         "breaker": "requests have failed, so only probes are sent; `sluice ctl actions retry` tries again at once",
         "pause": "an operator has paused it",

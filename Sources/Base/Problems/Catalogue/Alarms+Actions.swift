@@ -143,14 +143,14 @@ extension Alarms {
                 "Within a minute, at least ten rows and a tenth of all have had [no "
                     + "effect](../reference/servers.md#rows-without-effect) in the database. Check the statement, "
                     + "or set `allow_unaffected`.",
-                "许多记录的语句没有影响表中的任何行。请检查主键、ON CONFLICT 和 WHERE；如果这是预期行为，请设置 allow_unaffected。"
+                "许多记录被数据库跳过或覆盖。请检查键（不应包含写入时间）和语句的条件；如果这是预期行为，请设置 allow_unaffected。"
             ),
             remedy: "Check the action's statement, or set allow_unaffected."
         ) {
             Wording(
-                cause: "many rows have no effect: the statement has affected no row of the table "
-                    + "for \($0.unaffected) of \($0.delivered); "
-                    + "check its key, ON CONFLICT and WHERE, or set allow_unaffected if that is intended")
+                cause: "many rows have no effect: the server has skipped or overwritten "
+                    + "\($0.unaffected) of \($0.delivered); check the key, which should not have the time of writing, "
+                    + "and the statement's conditions, or set allow_unaffected if that is intended")
         }
 
         package let redisReplication = AlarmType<(action: String, cause: String)>(

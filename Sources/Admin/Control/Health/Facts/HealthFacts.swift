@@ -142,7 +142,9 @@ extension ActionFacts {
         isHalfFull = sink.isHalfFull
         queued = SinkBacklog([sink]).rows
         isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0
+        if sink.counters.inflight > 0, sink.oldestAge ?? .zero > .seconds(1) { awaitsResponse = true }
         guard sink.oldestAge ?? .zero > Self.maxLag else { return }
+        isBatched = sink.isBatched
         laggingBy = sink.limiter?.rawValue
         requestMs = sink.deliveries?.attempts.first { $0.verdict == .delivered }.map { $0.timings.total / 1000 }
     }

@@ -31,6 +31,10 @@ package struct ActionFacts: ControlMessage {
     package var laggingBy: String?
     /// How long its latest successful request took; only while it lags.
     package var requestMs: Int?
+    /// Whether it sends several rows at once; only while it lags.
+    package var isBatched: Bool?
+    /// True while rows are in flight, and one has been queued for more than a second.
+    package var awaitsResponse: Bool?
     /// False while nobody counts the replicated rows, or the dead letters cannot be read.
     package var isBacklogKnown = true
     package var deadLetters = 0
@@ -127,18 +131,30 @@ private struct ActionVerdict {
 
     private func lag(_ node: ActionFacts) -> Health? {
         guard let limiter = node.laggingBy else { return nil }
-        let batch = "send several rows per request with batch.max_messages, if the receiver accepts batches"
+        let batch =
+            node.isBatched == true
+            ? "" : ", or send several rows per request with batch.max_messages, if the receiver accepts batches"
         let (cause, next): (String, String) =
             switch QueueHealth.Limiter(rawValue: limiter) {
             case .order:
                 (
                     "rows with the same order key, by default one client's rows, are sent one request at a time",
-                    "Speed up the receiver, set order: none if the order does not matter, or \(batch)"
+                    "Speed up the receiver, or set order: none if the order does not matter\(batch)"
                 )
-            case .rateLimit: ("the action has reached its rate_limit", "Raise rate_limit, or \(batch)")
+            case .rateLimit: ("the action has reached its rate_limit", "Raise rate_limit\(batch)")
+            case .batchSize:
+                (
+                    "one batch is sent at a time, and each has the size that the action sets",
+                    "Raise or remove batch.max_messages, batch.max_bytes or resource_opts.batch_size"
+                )
+            case .conflicts:
+                (
+                    "its transactions conflict with others, so they are small and some are repeated",
+                    "Reduce the other writes to these rows of the table; in a cluster, write to one node"
+                )
             case .breaker: ("requests have failed, so only probes are sent", "Fix the receiver")
             case .pause: ("the action is paused", "Resume it")
-            case .receiver, nil: ("the receiver does not keep up", "Speed up the receiver, or \(batch)")
+            case .receiver, nil: ("the receiver does not keep up", "Speed up the receiver\(batch)")
             }
         let duration = node.requestMs.map { " The latest successful request took \($0) ms." } ?? ""
         return Health(
@@ -187,6 +203,10 @@ private struct ActionVerdict {
     private func evidence(_ trend: Trend) -> Health {
         switch trend {
         case .succeeding: Health(.working, "The latest rows were delivered.")
+        case _ where cluster.all.contains { $0.awaitsResponse == true }:
+            Health(
+                .awaitingResponse, "Rows were sent, and the action is waiting for a response." + backlog,
+                next: "If this lasts, check the receiver: \(show)")
         case .untried: Health(.noTraffic, "No row has been delivered since it was started or edited." + backlog)
         case .unconfirmed, .mixed, .failing:
             Health(.unconfirmed, "A row failed earlier, and no later delivery shows that the action works." + backlog)

@@ -39,6 +39,7 @@ package enum HealthReason: String, Sendable, CaseIterable {
     case repliesFailing = "replies_failing"
     case rowsUnaffected = "rows_unaffected"
     case retrying
+    case awaitingResponse = "awaiting_response"
     case fallingBehind = "falling_behind"
     case paused
     case backlogUnknown = "backlog_unknown"
@@ -74,7 +75,7 @@ package enum HealthReason: String, Sendable, CaseIterable {
             .certificateExpiring, .messagesDropped, .queueNearlyFull, .inflightFull:
             .degraded
         case .actionPaused, .paused, .stopped: .paused
-        case .nodeMissing, .notReported, .actionUnknown, .backlogUnknown: .unknown
+        case .nodeMissing, .notReported, .actionUnknown, .backlogUnknown, .awaitingResponse: .unknown
         case .working: .healthy
         case .noTraffic, .unconfirmed, .offline: .idle
         case .disabled, .actionsDisabled: .disabled
