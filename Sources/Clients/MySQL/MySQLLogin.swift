@@ -30,8 +30,9 @@ struct MySQLLogin {
         // Without a password, the library would take one from the environment.
         let texts = [room, server.username, server.password?.revealed ?? "", server.database].map(Self.copy)
         defer { for text in texts { text.deallocate() } }
-        // An UPDATE counts the rows that it matches, also if they keep their values.
-        let flags = UInt(CLIENT_FOUND_ROWS) | UInt(CLIENT_MULTI_RESULTS) | UInt(CLIENT_PS_MULTI_RESULTS)
+        let flags =
+            (server.countsUnchangedRows ? UInt(CLIENT_FOUND_ROWS) : 0) | UInt(CLIENT_MULTI_RESULTS)
+            | UInt(CLIENT_PS_MULTI_RESULTS)
         let pointer = handle.pointer
         var connected: UnsafeMutablePointer<MYSQL>?
         var status = mysql_real_connect_start(

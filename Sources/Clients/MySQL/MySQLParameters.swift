@@ -39,6 +39,37 @@ package struct MySQLParameters: Sendable {
         return sum
     }
 
+    /// The value as SQL that reads the same in every `sql_mode`. A text is written in hexadecimal digits.
+    package func literal(at index: Int) -> String {
+        let entry = entries[index]
+        return bytes.withUnsafeBytes { bytes in
+            let value = Bytes(rebasing: bytes[entry.start..<entry.start + entry.count])
+            switch enum_field_types(entry.type) {
+            case MYSQL_TYPE_NULL: return "NULL"
+            case MYSQL_TYPE_LONGLONG: return String(value.loadUnaligned(as: Int64.self))
+            case MYSQL_TYPE_DOUBLE:
+                let digits = String(value.loadUnaligned(as: Double.self))
+                // Without an exponent it would be a decimal.
+                return digits.contains("e") ? digits : digits + "e0"
+            case MYSQL_TYPE_BLOB: return Self.literal(value, characterSet: "binary")
+            default: return Self.literal(value, characterSet: "utf8mb4")
+            }
+        }
+    }
+
+    package static func literal(_ text: String) -> String { literal(text.utf8, characterSet: "utf8mb4") }
+
+    private static func literal(_ bytes: some Collection<UInt8>, characterSet: String) -> String {
+        var digits: [UInt8] = []
+        digits.reserveCapacity(2 * bytes.count)
+        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
+        for byte in bytes {
+            digits.append(digit(byte >> 4))
+            digits.append(digit(byte & 15))
+        }
+        return "_\(characterSet) X'\(String(decoding: digits, as: UTF8.self))'"
+    }
+
     /// Notes the types of the values that are not NULL.
     /// - Returns: false if one differs from the type that was noted at its position.
     func noteTypes(of range: Range<Int>, in known: inout [UInt32?]) -> Bool {

@@ -7,6 +7,8 @@ package struct MySQLServer: Sendable {
     package let username: String
     package let password: SecretString?
     package var tls: ClientTLSSettings
+    /// Whether a statement counts the rows that it finds, also if they keep their values.
+    package var countsUnchangedRows = true
 
     package static let addressDoc = "The host, and the port unless it is 3306."
 

@@ -1,3 +1,4 @@
+import Buffers
 import CMariaDB
 import Glibc
 
@@ -9,17 +10,21 @@ package final class MySQLSession {
     /// Is given the socket about every 50 ms of waiting. If it returns false, the call ends as at its deadline.
     package typealias WaitHandler = (Int32) -> Bool
 
+    package typealias Warning = (isNote: Bool, error: MySQLError)
+
     /// The server's own limit, `max_prepared_stmt_count`, is shared by all its clients.
     private static let maxStatements = 16
 
     /// MariaDB and MySQL limit a statement by different variables, and a proxy may hide which of them it stands for.
     private static let variableNames = [
         "max_statement_time", "max_execution_time", "lock_wait_timeout", "innodb_lock_wait_timeout", "wait_timeout",
-        "max_allowed_packet", "sql_mode", "max_error_count",
+        "max_allowed_packet", "sql_mode", "max_error_count", "version",
     ]
 
     /// Those of ``variableNames`` that the server has, as they were at the login.
     package private(set) var variables: [String: String] = [:]
+    /// The nanoseconds of its quickest ``run(_:)``.
+    package private(set) var roundTrip = Int64.max
     private let handle: MySQLHandle
     /// The one that was used last is last.
     private var statements: [(sql: String, statement: MySQLStatement)] = []
@@ -75,47 +80,63 @@ package final class MySQLSession {
     /// - Returns: its rows. NULL is empty.
     @discardableResult
     package func run(_ sql: String) throws(MySQLError) -> [[String]] {
+        let start = MonotonicClock.nanoseconds
+        defer { roundTrip = min(roundTrip, MonotonicClock.nanoseconds - start) }
+        var results = results(of: sql)
+        return try results.next(keepsRows: true).rows ?? []
+    }
+
+    /// - Parameter sql: it is sent when the first result is read.
+    package func results(of sql: String) -> MySQLResults { MySQLResults(of: sql, handle) }
+
+    /// Lets the text of ``results(of:)`` have several statements.
+    package func allowSeveralStatements() throws(MySQLError) {
         let pointer = handle.pointer
         var failed: Int32 = 0
-        sql.withCString {
-            handle.complete(mysql_real_query_start(&failed, pointer, $0, UInt(sql.utf8.count))) {
-                mysql_real_query_cont(&failed, pointer, $0)
-            }
+        handle.complete(mysql_set_server_option_start(&failed, pointer, MYSQL_OPTION_MULTI_STATEMENTS_ON)) {
+            mysql_set_server_option_cont(&failed, pointer, $0)
         }
         guard failed == 0 else { throw handle.error }
-        guard case let count = Int(mysql_field_count(pointer)), count > 0 else { return [] }
-        var result: UnsafeMutablePointer<MYSQL_RES>?
-        handle.complete(mysql_store_result_start(&result, pointer)) { mysql_store_result_cont(&result, pointer, $0) }
-        guard let result else { throw handle.error }
-        defer { mysql_free_result(result) }
-        var rows: [[String]] = []
-        while let row = mysql_fetch_row(result) {
-            rows.append((0..<count).map { row[$0].map { String(cString: $0) } ?? "" })
-        }
-        return rows
     }
 
     /// The number of warnings of the last ``run(_:)``.
     package var warningCount: Int { Int(mysql_warning_count(handle.pointer)) }
 
     /// Those of the last statement. The server keeps only the first `max_error_count`.
-    package func warnings() throws(MySQLError) -> [(isNote: Bool, error: MySQLError)] {
-        try run("SHOW WARNINGS").filter { $0.count == 3 }.map {
+    package func warnings() throws(MySQLError) -> [Warning] { Self.warnings(in: try run("SHOW WARNINGS")) }
+
+    /// - Parameter rows: of `SHOW WARNINGS`.
+    package static func warnings(in rows: [[String]]) -> [Warning] {
+        rows.filter { $0.count == 3 }.map {
             ($0[0] == "Note", MySQLError(code: Int($0[1]) ?? 0, state: "", message: $0[2]))
         }
     }
 
-    /// MySQL, unlike MariaDB, keeps a parameter's type from an earlier execution: after a number, it would read the text `007`
-    /// as 7. So the statement is prepared again when a type changes.
+    /// The statement, prepared such that it can run with these values.
     package func prepare(_ sql: String, for values: MySQLParameters, _ range: Range<Int>) throws(MySQLError)
         -> MySQLStatement
     {
-        var statement = try prepare(sql)
-        let isMariaDB = variables["max_statement_time"] != nil
-        while !isMariaDB, !values.noteTypes(of: range, in: &statement.parameterTypes) {
-            statement = try prepare(sql, anew: true)
+        let statement = try prepare(sql)
+        var types = statement.parameterTypes
+        let usable = mustPrepareAgain(sql, for: values, range, types: &types) ? try prepare(sql, anew: true) : statement
+        usable.parameterTypes = types
+        return usable
+    }
+
+    /// MySQL, unlike MariaDB, keeps a parameter's type from an earlier execution: after a number, it would read the text `007`
+    /// as 7. MySQL 5 also keeps the value of an expression such as `REPLACE(UUID(), '-', '')`.
+    /// - Parameter types: of the values that the statement has run with. These are added, or replace them.
+    package func mustPrepareAgain(
+        _ sql: String, for values: MySQLParameters, _ range: Range<Int>, types: inout [UInt32?]
+    )
+        -> Bool
+    {
+        guard variables["max_statement_time"] == nil else { return false }
+        guard !values.noteTypes(of: range, in: &types) else {
+            return variables["version"]?.hasPrefix("5.") == true && sql.lowercased().contains("uuid")
         }
-        return statement
+        types = types.map { _ in nil }
+        return values.noteTypes(of: range, in: &types)
     }
 
     /// - Parameter anew: has the server check the statement even if it is prepared already.

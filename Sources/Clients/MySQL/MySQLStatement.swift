@@ -6,6 +6,8 @@ package final class MySQLStatement {
         /// The rows that it has matched; nil if it has given a result instead.
         package internal(set) var affectedRows: Int?
         package internal(set) var warningCount = 0
+
+        package init() {}
     }
 
     /// The library's error for a result whose number of columns has changed, and the server's for a lost statement.

@@ -10,6 +10,7 @@ final class MySQLDatabase {
     struct Settings: Sendable {
         let server: MySQLServer
         let statement: MySQLTemplate
+        let isStrict: Bool
         let connectTimeout: Int64
         /// After it the sink abandons a statement.
         let answerTimeout: Int64
@@ -31,8 +32,8 @@ final class MySQLDatabase {
 
     enum Result {
         case stored(isUnaffected: Bool)
-        /// Of several rows, some may be unaffected or changed.
-        case unclear
+        /// Of several rows, some may be unaffected or changed. With many of them, a search would take too long.
+        case unclear(areMany: Bool)
         case refused(MySQLRefusal)
     }
 
@@ -56,6 +57,7 @@ final class MySQLDatabase {
     /// Milliseconds.
     private let tableLockWait: Int64
     private let statementLimit: Int64
+    private var script: MySQLScript?
     private var tableExpiry = Int64.min
     /// By the number of rows.
     private var statements: [Int: String] = [:]
@@ -75,7 +77,10 @@ final class MySQLDatabase {
         statementLimit = Int64(session.limit("max_statement_time", atMost: Double(limit) / 1000) * 1000)
         tableLockWait = Int64(session.limit("lock_wait_timeout", atMost: Double(lockSeconds))) * 1000
         // Otherwise the server would store what it can of a value that does not fit. Notes could crowd out warnings.
-        var strictness = ["sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')", "sql_notes = 0"]
+        var strictness = ["sql_notes = 0"]
+        if settings.isStrict {
+            strictness.append("sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')")
+        }
         // Only if it is needed, since some versions of MySQL demand a privilege for it.
         if let kept = session.variables["max_error_count"].flatMap({ Int($0) }), kept < Self.minWarnings {
             strictness.append("max_error_count = \(Self.minWarnings)")
@@ -88,6 +93,7 @@ final class MySQLDatabase {
             ], others: session.variables["sql_mode"] == nil ? [] : strictness)
         try checkWritable()
         process = try findProcess(after: earlier)
+        script = try MySQLScript(settings.statement, session)
         session.deadline = .max
     }
 
@@ -106,24 +112,64 @@ final class MySQLDatabase {
         let range = job.parameters(of: rows)
         let statement = try session.prepare(sql(rows: rows.count), for: job.values, range)
         let start = MonotonicClock.milliseconds
-        let outcome: MySQLStatement.Outcome
-        do { outcome = try statement.execute(job.values, range) } catch {
-            return .refused(try refusal(error, after: MonotonicClock.milliseconds - start))
+        var execution = MySQLExecution()
+        do { execution.outcome = try statement.execute(job.values, range) } catch {
+            execution.error = (error, MonotonicClock.milliseconds - start)
         }
+        if execution.outcome.warningCount > 0 { execution.warnings = try session.warnings() }
+        execution.isInTransaction = session.isInTransaction
+        return try result(of: execution, rows: rows.count)
+    }
+
+    /// Runs a statement for each of the first rows, as many as one round trip takes.
+    /// - Parameters:
+    ///   - committed: if given, rows may be committed one by one, and it is told whether each is unaffected.
+    /// - Returns: the results of the others. Only the last may be a refusal, and later rows may have run too.
+    func executeEach(_ rows: Range<Int>, of job: MySQLJob, committed: ((Bool) -> Void)? = nil) throws(MySQLError)
+        -> [Result]
+    {
+        guard let sent = script?.rows(among: rows, of: job, maxPacketBytes: maxPacketBytes), sent.count > 1 else {
+            return [try execute(rows.prefix(1), of: job)]
+        }
+        var open: [MySQLExecution] = []
+        try script?.run(sent, of: job, commits: committed != nil) {
+            [table, shape = settings.statement.shape] execution in
+            guard execution.isCommitted else { return open.append(execution) }
+            committed?(Self.unaffectedRows(execution, of: 1, shape, table) > 0)
+        }
+        var results: [Result] = []
+        for execution in open {
+            results.append(try result(of: execution, rows: 1))
+            if case .refused = results.last { break }
+        }
+        return results
+    }
+
+    private func result(of execution: MySQLExecution, rows: Int) throws(MySQLError) -> Result {
+        if let (error, duration) = execution.error { return .refused(try refusal(error, after: duration)) }
         let shape = settings.statement.shape
-        if outcome.warningCount > 0 {
-            let warnings = try session.warnings()
-            if let loss = warnings.first(where: { !$0.isNote && $0.error.isLossOfData }) {
-                // A procedure may have committed.
-                return .refused(.warning(loss.error, isUndone: table.canRollBack || session.isInTransaction))
-            }
-            if shape.ignores, rows.count > 1, warnings.count < outcome.warningCount { return .unclear }
+        if settings.isStrict, let loss = execution.warnings.first(where: { !$0.isNote && $0.error.isLossOfData }) {
+            // A procedure may have committed.
+            return .refused(.warning(loss.error, isUndone: table.canRollBack || execution.isInTransaction))
         }
-        // An upsert or a REPLACE counts 1 or 2 for each row, also if nothing changes.
-        guard shape.table != nil, let count = outcome.affectedRows, count < rows.count else {
-            return .stored(isUnaffected: false)
+        if shape.ignores, rows > 1, execution.warnings.count < execution.outcome.warningCount {
+            return .unclear(areMany: true)
         }
-        return count == 0 ? .stored(isUnaffected: true) : .unclear
+        let unaffected = Self.unaffectedRows(execution, of: rows, shape, table)
+        return (1..<rows).contains(unaffected)
+            ? .unclear(areMany: unaffected > 2) : .stored(isUnaffected: unaffected > 0)
+    }
+
+    /// An upsert counts 1 for a new row, 2 for a changed one, and 0 for one that keeps its values. REPLACE counts 1 or more.
+    private static func unaffectedRows(
+        _ execution: MySQLExecution, of rows: Int, _ shape: MySQLShape, _ table: MySQLTable
+    )
+        -> Int
+    {
+        guard shape.table != nil, let count = execution.outcome.affectedRows else { return 0 }
+        if table.overwritesByTime, rows == 1 { return count == 1 ? 0 : 1 }
+        // Like an UPDATE, an upsert has its effect if the row has those values already.
+        return shape.upsert == nil || table.skipsDuplicates ? max(0, rows - count) : 0
     }
 
     func commit() throws(MySQLError) { try session.run("COMMIT") }

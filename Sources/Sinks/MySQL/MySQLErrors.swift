@@ -27,7 +27,7 @@ enum MySQLErrors {
             } else if error.code == nil {
                 .retryable(reason: reason, fault: wasConnected ? .noResponse : .noConnection)
             } else {
-                .retryable(reason: reason, fault: .receiver)
+                .retryable(reason: reason, fault: error.isConflict ? .processing : .receiver)
             }
         return serverError(verdict, error)
     }
@@ -46,6 +46,7 @@ enum MySQLErrors {
         case .error(let error), .warning(let error, _):
             var refusal = serverError(.permanent(reason: reason(error, withoutValues(error, rows))), error)
             refusal.culprit = culprit(error, rows, table)
+            refusal.lacksParent = error.code == 1452 || error.code == 1216
             return refusal
         }
     }
@@ -55,7 +56,9 @@ enum MySQLErrors {
     }
 
     private static func serverError(_ verdict: Verdict, _ error: MySQLError) -> ServerError {
-        ServerError(verdict: verdict, code: error.code.map { "error \($0)" }, message: error.description)
+        ServerError(
+            verdict: verdict, code: error.code.map { "error \($0)" }, message: error.description,
+            isConflict: error.isConflict)
     }
 
     private static func culprit(_ error: MySQLError, _ rows: ArraySlice<RowFrame>, _ table: MySQLTable)
@@ -97,13 +100,15 @@ enum MySQLErrors {
 }
 
 extension MySQLError {
-    /// The same statement may succeed later: a full disk or memory, a crashed table, a deadlock or a conflict, a read-only or
-    /// unready server, an interruption, too many prepared statements, or a table that is being altered.
+    /// The same statement may succeed later: a full disk or memory, a crashed table, a read-only or unready server, an
+    /// interruption, too many prepared statements, or a table that is being altered.
     private static let transientCodes: Set = [
-        3, 144, 145, 1020, 1021, 1026, 1030, 1037, 1038, 1041, 1047, 1114, 1135, 1180, 1181, 1194, 1195, 1206, 1213,
-        1223,
-        1226, 1243, 1290, 1297, 1317, 1412, 1461, 1598, 1615, 1637, 1792, 1836, 3100, 3101,
+        3, 144, 145, 1021, 1026, 1030, 1037, 1038, 1041, 1047, 1114, 1135, 1180, 1181, 1194, 1195, 1206, 1223, 1226,
+        1243,
+        1290, 1297, 1317, 1412, 1461, 1598, 1615, 1637, 1792, 1836, 3100,
     ]
+    /// Another transaction has won: by a deadlock, a changed snapshot, or a certification in Galera, Group Replication or TiDB.
+    private static let conflictCodes: Set = [1020, 1213, 3101, 9007]
     /// The warnings that IGNORE makes of errors, other than a duplicate key.
     private static let lossCodes: Set = [
         1048, 1263, 1264, 1265, 1292, 1300, 1301, 1364, 1366, 1367, 1369, 1406, 1411, 1423, 1441, 1451, 1452, 1526,
@@ -114,8 +119,11 @@ extension MySQLError {
 
     /// The server has refused the statement, and will do so again.
     var isLasting: Bool {
-        guard kind != .connection, kind != .timeout else { return false }
+        guard kind != .connection, kind != .timeout, !isConflict else { return false }
         return isRaised || code.map(Self.transientCodes.contains) != true
+    }
+    var isConflict: Bool {
+        kind != .timeout && state == "40001" || !isRaised && code.map(Self.conflictCodes.contains) == true
     }
     var isLossOfData: Bool { code.map(Self.lossCodes.contains) == true }
     var isLockTimeout: Bool { kind == .timeout && code == 1205 }

@@ -21,6 +21,12 @@ struct MySQLPlan {
         statements = cut(0..<count, maxRows: maxRows)
     }
 
+    /// The rows of the next statements that have one row each, as far as a round trip may take them.
+    func singleRows(from index: Int) -> Range<Int> {
+        let first = statements[index].lowerBound
+        return first..<first + statements[index...].prefix(MySQLScript.maxRows).prefix { $0.count == 1 }.count
+    }
+
     /// The statement's result does not show what has become of each row.
     /// - Parameter isCostly: each further try with the row at fault takes long.
     mutating func split(_ index: Int, isCostly: Bool) {

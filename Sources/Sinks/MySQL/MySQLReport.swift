@@ -22,6 +22,8 @@ final class MySQLReport: @unchecked Sendable {
         /// For each committed row of the job, from the first on: whether it has affected nothing.
         var confirmed: [Bool] = []
         var end: End?
+        /// The job may end without its other rows.
+        var isInterrupted = false
     }
 
     /// Set when a job has ended.
@@ -44,9 +46,13 @@ final class MySQLReport: @unchecked Sendable {
         monitor.withLock {
             assert(job == nil && state.end == nil, "One job runs at a time.")
             job = next
+            state.isInterrupted = false
             monitor.wakeOne()
         }
     }
+
+    /// See ``State/confirmed``.
+    var confirmed: [Bool] { monitor.withLock { state.confirmed } }
 
     /// Takes the job's results so far.
     /// - Parameter closing: the worker sends nothing more, drops its connection and ends.
@@ -67,6 +73,8 @@ final class MySQLReport: @unchecked Sendable {
     // MARK: On the worker's thread
 
     var process: MySQLDatabase.Process? { monitor.withLock { state.process } }
+
+    var isInterrupted: Bool { monitor.withLock { state.isInterrupted } }
 
     /// Nil after the milliseconds, or when it is closed.
     func nextJob(within milliseconds: Int64) -> MySQLJob? {
@@ -100,6 +108,7 @@ final class MySQLReport: @unchecked Sendable {
     func confirm(_ unaffected: [Bool]) {
         update {
             $0.confirmed += unaffected
+            $0.status.progress += 1
             $0.status.lastProblem = nil
         }
     }

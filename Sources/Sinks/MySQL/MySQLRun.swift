@@ -20,7 +20,7 @@ struct MySQLRun {
         } else if let refusal = database.table.canRollBack ? try runTogether(count) : try runSeparately(count) {
             return refusal
         }
-        guard count < job.rowCount else { return nil }
+        guard count < job.rowCount, count == 0 || !report.isInterrupted else { return nil }
         return .tooLarge(bytes: bytes(of: count..<count + 1), limit: database.maxPacketBytes)
     }
 
@@ -28,11 +28,11 @@ struct MySQLRun {
         var plan = makePlan(count)
         var refusal: MySQLRefusal?
         var unaffected: [Bool] = []
-        while let (index, problem) = try execute(plan, unaffected: &unaffected) {
+        while let (index, problem, isCostly) = try execute(plan, unaffected: &unaffected) {
             try database.rollBack()
             guard database.table.canRollBack else { return try runSeparately(count) }
             if plan.statements[index].count > 1 {
-                plan.split(index, isCostly: problem?.tookLong == true)
+                plan.split(index, isCostly: isCostly)
             } else {
                 refusal = problem
                 plan.end(before: index)
@@ -47,10 +47,19 @@ struct MySQLRun {
     /// Nothing that has run is repeated. A procedure could also roll back the rows before its own without a sign.
     private func runSeparately(_ count: Int) throws(MySQLError) -> MySQLRefusal? {
         guard !job.isTrial else { throw MySQLError(.connection, "the table no longer has transactions") }
-        for row in 0..<count {
+        var next = 0
+        while next < count, next == 0 || !report.isInterrupted {
             try database.checkWritable()
-            switch try execute(row..<row + 1) {
-            case .stored(let isUnaffected): try finish([isUnaffected])
+            try report.beginStep(isCommit: false)
+            let open = try database.executeEach(next..<count, of: job) { isUnaffected in
+                report.confirm([isUnaffected])
+                next += 1
+            }
+            switch open.first {
+            case nil: break
+            case .stored(let isUnaffected):
+                try finish([isUnaffected])
+                next += 1
             case .unclear: preconditionFailure("One row's result is its own.")
             case .refused(.warning(let warning, let isUndone)):
                 return .warning(warning, isUndone: try database.rollBack() && isUndone)
@@ -62,22 +71,29 @@ struct MySQLRun {
         return nil
     }
 
-    /// - Returns: the first statement that is not a plain success, and its refusal if it has one.
-    private func execute(_ plan: MySQLPlan, unaffected: inout [Bool]) throws(MySQLError) -> (Int, MySQLRefusal?)? {
+    /// - Returns: the first statement that is not a plain success, its refusal if it has one, and whether its rows are to run
+    ///   one by one.
+    private func execute(_ plan: MySQLPlan, unaffected: inout [Bool]) throws(MySQLError) -> (Int, MySQLRefusal?, Bool)?
+    {
         unaffected.removeAll(keepingCapacity: true)
-        for (index, rows) in plan.statements.enumerated() {
-            switch try execute(rows) {
-            case .stored(let isUnaffected): unaffected += repeatElement(isUnaffected, count: rows.count)
-            case .unclear: return (index, nil)
-            case .refused(let refusal): return (index, refusal)
+        var index = 0
+        while index < plan.statements.count {
+            try report.beginStep(isCommit: false)
+            let rows = plan.statements[index]
+            let results =
+                rows.count > 1
+                ? [try database.execute(rows, of: job)]
+                : try database.executeEach(plan.singleRows(from: index), of: job)
+            for result in results {
+                switch result {
+                case .stored(let isUnaffected): unaffected += repeatElement(isUnaffected, count: rows.count)
+                case .unclear(let areMany): return (index, nil, areMany)
+                case .refused(let refusal): return (index, refusal, refusal.tookLong)
+                }
+                index += 1
             }
         }
         return nil
-    }
-
-    private func execute(_ rows: Range<Int>) throws(MySQLError) -> MySQLDatabase.Result {
-        try report.beginStep(isCommit: false)
-        return try database.execute(rows, of: job)
     }
 
     /// The commit is sent only after the last result, so a transaction that has timed out is rolled back.

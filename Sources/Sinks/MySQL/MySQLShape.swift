@@ -34,6 +34,10 @@ struct MySQLShape: Sendable {
     /// The first table of an INSERT, REPLACE, UPDATE or DELETE.
     private(set) var table: Table?
     let isQuery: Bool
+    let isCall: Bool
+    let isReplace: Bool
+    /// Nil also if the rows come from a query, which may have none.
+    private(set) var upsert: MySQLUpsert?
     /// The server turns errors into warnings.
     let ignores: Bool
     /// In lower case; nil if the statement lists none.
@@ -49,6 +53,8 @@ struct MySQLShape: Sendable {
         let verb = tokens.first?.word ?? ""
         let options = tokens.dropFirst().prefix { Self.modifiers.contains($0.word) }
         isQuery = verb == "select"
+        isCall = verb == "call"
+        isReplace = verb == "replace"
         ignores = options.contains { $0.word == "ignore" }
         guard ["insert", "replace", "update", "delete"].contains(verb) else { return }
         var rest = tokens[options.endIndex...]
@@ -64,6 +70,9 @@ struct MySQLShape: Sendable {
             rest.removeFirst(2)
         }
         if verb == "insert" || verb == "replace" { readValues(rest) }
+        if let table, origins != nil || !tokens.contains(where: { $0.word == "select" }) {
+            upsert = MySQLUpsert(tokens, table: table.name)
+        }
         if tokens.contains(where: { Self.stateWords.contains($0.word) || $0.written.hasPrefix("/*") }) { tuple = nil }
     }
 

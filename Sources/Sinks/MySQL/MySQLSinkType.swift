@@ -26,8 +26,8 @@ struct MySQLSinkType: SinkType {
             return .timeOfWriting(
                 at: statement.shape.insertedTime, of: sql(action), parameters: statement.parameters.map(\.text),
                 hint:
-                    "use the message's time, FROM_UNIXTIME(${timestamp} / 1000), or a column's default if the time of "
-                    + "writing is intended")
+                    "use the message's time, FROM_UNIXTIME(${timestamp} / 1000); if the time of writing is intended, use "
+                    + "the default of a column that is in no unique key")
         }
     }
 
@@ -51,19 +51,22 @@ struct MySQLSinkType: SinkType {
 
     func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         let connector = action.requiredConnector
-        let server = MySQLServer(
+        var server = MySQLServer(
             address: connector[Fields.server], database: connector[Fields.database],
             username: connector[Fields.username], password: connector[Fields.password],
             tls: ClientTLSSettings(connector: connector))
         let statement: MySQLTemplate
         do { statement = try self.statement(action) } catch { throw SinkFailure(error.message) }
+        // Otherwise a skipped duplicate would count like a new row.
+        server.countsUnchangedRows = statement.shape.upsert == nil
+        let isStrict = action.values[Fields.parameters][Fields.strict]
         let renderer = try SQLRenderer(
             sql: statement.sql, statement.parameters, marking: .allText, url: maskedURL(action) ?? "",
             RecordTemplates(action, password: server.password))
         var definition = SinkDefinition(
             action, environment, type: name, renderer: renderer, origin: "mysql://\(server.address)/\(server.database)",
             connectTimeout: connector[Fields.connectTimeout]
-        ) { poller, timeouts, _ in MySQLWriter(server, statement, timeouts, poller) }
+        ) { [server] poller, timeouts, _ in MySQLWriter(server, statement, isStrict: isStrict, timeouts, poller) }
         SQLFields.configure(&definition.worker, for: action)
         return definition
     }
@@ -105,11 +108,15 @@ private enum MySQLFields {
             + "values (${id}, ${topic}, ${qos}, ${payload}, FROM_UNIXTIME(${timestamp}/1000))", hotReload: true,
         doc: "One statement; placeholders become its parameters."
     ).with(.plain, .prominent, .multiline)
+    static let strict = Field(
+        "strict", .bool, default: true, hotReload: true,
+        doc: "Refuses a row that the server would change to fit. Otherwise the server's sql_mode applies.")
     /// Differs from EMQX, which by default stores the word `undefined`.
     private static let undefinedAsNull = Field(
         "undefined_vars_as_null", .bool, default: true, noEffect: "a missing value is always NULL",
         doc: "Accepted for EMQX compatibility.")
     static let parameters = Field(
-        group: "parameters", FieldSet("parameters", [sql, undefinedAsNull]), hotReload: true, doc: "The statement.")
+        group: "parameters", FieldSet("parameters", [sql, strict, undefinedAsNull]), hotReload: true,
+        doc: "The statement.")
     static let action = ServerFields.action("mysql", [parameters, SQLFields.allowUnaffected])
 }

@@ -33,7 +33,7 @@ struct MySQLWorker {
             do { end = try store(job).map { .refused($0) } ?? .finished } catch {
                 end = .failed(error, wasConnected: database != nil)
                 // A new connection may reach another server, such as the new primary.
-                disconnect()
+                if !error.isConflict || (try? database?.rollBack()) == nil { disconnect() }
             }
             let table = database?.table
             report.update {

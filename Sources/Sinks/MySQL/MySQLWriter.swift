@@ -14,9 +14,13 @@ final class MySQLWriter: ServerConnection {
     /// The connection that was closed last, whose statement the server may still run.
     private var closedProcess: MySQLDatabase.Process?
 
-    init(_ server: MySQLServer, _ statement: MySQLTemplate, _ timeouts: ServerSink.Timeouts, _ poller: SocketPoller) {
+    init(
+        _ server: MySQLServer, _ statement: MySQLTemplate, isStrict: Bool, _ timeouts: ServerSink.Timeouts,
+        _ poller: SocketPoller
+    ) {
         settings = MySQLDatabase.Settings(
-            server: server, statement: statement, connectTimeout: Int64(timeouts.connect / .milliseconds(1)),
+            server: server, statement: statement, isStrict: isStrict,
+            connectTimeout: Int64(timeouts.connect / .milliseconds(1)),
             answerTimeout: Int64(timeouts.answer / .milliseconds(1)))
         self.poller = poller
     }
@@ -24,6 +28,7 @@ final class MySQLWriter: ServerConnection {
     deinit { _ = report?.collect(closing: true) }
 
     var canRollBack: Bool { table.canRollBack }
+    var holdsLocks: Bool { true }
     var status: ConnectionStatus { report?.status ?? ConnectionStatus(isConnected: false, progress: 0) }
 
     func start(_ transfer: Transfer) {
@@ -37,6 +42,13 @@ final class MySQLWriter: ServerConnection {
         poller.watch(report.signal.descriptor) { [unowned self] in finish() }
         report.submit(MySQLJob(transfer, width: settings.statement.parameters.count))
     }
+
+    func confirmations(of transfer: Transfer) -> Transfer.Confirmations {
+        confirm(report?.confirmed ?? [], of: transfer)
+        return transfer.confirmations
+    }
+
+    func interrupt() { report?.update { $0.isInterrupted = true } }
 
     func close() {
         poller.unwatch()

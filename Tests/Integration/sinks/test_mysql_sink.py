@@ -14,6 +14,7 @@ from support.access_databases import UNAVAILABLE, MySQLStore, alarm_text, login
 from support.api import serve
 from support.broker import ROOT, merge, run_sluice, to_yaml
 from support.cluster import alarms
+from support.distant_link import DistantLink
 from support.mqtt import unique
 from support.mysql import MariaDB, MySQL
 from support.processes import PASSWORD
@@ -45,11 +46,11 @@ class Cases:
     """One node with a rule for each name, on the topic of that name. A case is (schema, action), where `@` stands for a
     table of its own, and `//` ends a statement of the schema."""
 
-    def __init__(self, sluice, client, database, cases, environment=None):
+    def __init__(self, sluice, client, database, cases, environment, keys):
         self.database, self.prefix, rules = database, unique("t").replace("-", "_"), {}
         database.sql("DELIMITER //\n" + "".join(f"{self.named(name, case[0])}//\n" for name, case in cases.items()))
         for name, (_, action) in cases.items():
-            action = database.keys | ({"sql": action} if isinstance(action, str) else action)
+            action = database.keys | keys | ({"sql": action} if isinstance(action, str) else action)
             action = merge(FAST, action | {"sql": self.named(name, action["sql"])})
             rules[name] = {"sql": f'SELECT * FROM "{name}"', "actions": [{"mysql": action}]}
         self.rules = to_yaml({"version": 1, "rules": rules})
@@ -78,8 +79,16 @@ class Cases:
 
 
 @pytest.fixture
-def start(sluice, client, database):
-    return lambda environment=None, **cases: Cases(sluice, client, database, cases, environment)
+def start(request, sluice, client, database, closing):
+    """With the parameter `distant`, the actions reach the server through a link with latency."""
+    keys = {}
+    if getattr(request, "param", None) == "distant":
+        keys = {"server": f"127.0.0.1:{closing(DistantLink(database.port, 0.002)).port}"}
+    return lambda environment=None, **cases: Cases(sluice, client, database, cases, environment, keys)
+
+
+# A distant server gets several statements in one text.
+near_and_distant = pytest.mark.parametrize("start", ["near", "distant"], indirect=True)
 
 
 def sink(name):
@@ -103,6 +112,7 @@ NUMBERS = "CREATE TABLE @ (arrival serial, n int UNIQUE)"
 INSERT = "INSERT INTO @ (n) VALUES (${payload})"
 
 
+@near_and_distant
 def test_values_are_parameters_and_keep_their_types(start, client):
     columns = (
         "c text, raw blob, n bigint, f double, b tinyint, j json, l json, gone text, q text, t datetime(3), ms bigint"
@@ -162,7 +172,7 @@ def test_a_default_of_true_or_false_is_a_boolean(start):
 def test_a_batch_takes_few_statements_within_the_servers_limits(start, database):
     wide = ", ".join(f"c{n} tinyint" for n in range(100))
     cases = start(
-        plain=(NUMBERS, INSERT + " ON DUPLICATE KEY UPDATE n = VALUES(n)"),
+        plain=(NUMBERS + "// ALTER TABLE @ ADD v int", INSERT + " ON DUPLICATE KEY UPDATE v = VALUES(n)"),
         large=("CREATE TABLE @ (v mediumtext)", "REPLACE INTO mqtt.@ VALUES (${payload})"),
         wide=(f"CREATE TABLE @ ({wide})", f"INSERT INTO @ VALUES ({', '.join(['${qos}'] * 100)})"),
         single=(NUMBERS, INSERT + " ON DUPLICATE KEY UPDATE n = ${payload} + 100"),
@@ -181,6 +191,7 @@ def test_a_batch_takes_few_statements_within_the_servers_limits(start, database)
     assert cases.numbers("single") == [101, 2]
 
 
+@near_and_distant
 def test_bad_rows_become_dead_letters_alone_whatever_the_engine_and_the_mode(start):
     table = "CREATE TABLE @ (arrival serial, n int UNIQUE CHECK (n <> 50))"
     procedure = f"""{table}// CREATE PROCEDURE @(v text) BEGIN
@@ -207,6 +218,7 @@ def test_bad_rows_become_dead_letters_alone_whatever_the_engine_and_the_mode(sta
     assert "words" not in shown
 
 
+@near_and_distant
 def test_no_value_is_cut_or_replaced_without_a_dead_letter(start):
     table = "CREATE TABLE @ (v varchar(8) CHARACTER SET {} UNIQUE)"
     kinds = {
@@ -256,6 +268,7 @@ def test_a_number_that_is_compared_with_text_changes_no_other_row(start):
     assert cases.sql("a", "SELECT j FROM @ ORDER BY name").split() == ["NULL", "true"]
 
 
+@near_and_distant
 def test_a_value_keeps_its_type_after_one_of_another(start):
     cases = start(a=("CREATE TABLE @ (arrival serial, v text)", "INSERT INTO @ (v) VALUES (${payload.v})"))
     values = [5, "007", 1.5, 2**53 + 1]
@@ -278,6 +291,25 @@ def test_rows_without_effect_are_counted_and_raise_an_alarm(start):
         cases.send(name, range(20), success=20, unaffected=19)
     wait_for(lambda: alarms(cases.broker))
     assert [sink("update") in name for name in alarms(cases.broker)] == [True]
+
+
+@near_and_distant
+def test_skipped_and_overwritten_duplicates_are_counted(start):
+    table, upsert = NUMBERS + "// INSERT INTO @ (n) VALUES (3), (40)", INSERT + " ON DUPLICATE KEY UPDATE "
+    # The trigger keeps the clock in one second.
+    timed = """CREATE TABLE @ (n int, t timestamp DEFAULT CURRENT_TIMESTAMP PRIMARY KEY)//
+        CREATE TRIGGER @ BEFORE INSERT ON @ FOR EACH ROW SET NEW.t = '2020-01-01'"""
+    kinds = {
+        "itself": (table, upsert + "n = n", 2),
+        "key": (table, upsert + "n = VALUES(n)", 2),
+        "unchanged": (table + "// ALTER TABLE @ ADD v int DEFAULT 1", upsert + "v = 1", 0),
+        "upsert": (timed, upsert + "n = VALUES(n)", 63),
+        "replace": (timed, INSERT.replace("INSERT", "REPLACE"), 63),
+        "sum": (timed, upsert + "n = n + VALUES(n)", 0),
+    }
+    cases = start(**{name: kind[:2] for name, kind in kinds.items()})
+    for name, (_, _, unaffected) in kinds.items():
+        cases.send(name, range(64), success=64, unaffected=unaffected)
 
 
 def test_rows_do_not_share_a_time_that_is_part_of_a_key(start):
@@ -334,6 +366,7 @@ def test_a_server_that_turns_read_only_gets_no_further_row(start, database):
         assert cases.numbers(name) == [1, 2, 3]
 
 
+@near_and_distant
 def test_a_fault_of_the_table_that_is_only_a_warning_keeps_the_rows_that_can_be_undone(start, database):
     table = "CREATE TABLE @_base (arrival serial, n int, site int NOT NULL)"
     procedure = table + "// CREATE PROCEDURE @(v int) BEGIN INSERT IGNORE INTO @_base (n) VALUES (v); {} END"
@@ -355,6 +388,7 @@ def test_a_fault_of_the_table_that_is_only_a_warning_keeps_the_rows_that_can_be_
     assert all("may be stored" in group["error"] for group in cases.broker.ask("dlq list"))
 
 
+@near_and_distant
 def test_a_trigger_may_refuse_a_row_with_a_number_of_the_client_library(start):
     trigger = """CREATE TRIGGER @ BEFORE INSERT ON @ FOR EACH ROW BEGIN DECLARE v int DEFAULT NEW.n;
         IF v > 2000 THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = v, MESSAGE_TEXT = 'too hot'; END IF; END"""
@@ -381,6 +415,7 @@ def test_a_connection_that_the_server_has_closed_costs_no_retry(start, database)
     cases.send("a", [2], success=2, retried=0)
 
 
+@near_and_distant
 def test_a_locked_row_holds_up_only_its_client(start, client, database):
     cases = start(a=(NUMBERS, INSERT))
     with database.holding(cases.named("a", "INSERT INTO @ (n) VALUES (2)")):
@@ -390,6 +425,23 @@ def test_a_locked_row_holds_up_only_its_client(start, client, database):
         wait_for_alarm(cases.broker, sink("a"), "Lock wait timeout")
     cases.expect("a", success=5, failed=0)
     assert cases.numbers("a") == [1, 9, 2, 3, 4]
+
+
+def test_a_row_waits_for_its_parent(start):
+    tables = """CREATE TABLE @_p (n int PRIMARY KEY)// INSERT INTO @_p VALUES (1), (3)//
+        CREATE TABLE @ (arrival serial, n int, FOREIGN KEY (n) REFERENCES @_p (n))"""
+    cases = start(a=(tables, INSERT))
+    cases.send("a", [1, 2, 3], success=1)
+    wait_for(lambda: cases.broker.sink(sink("a"))["retried"])
+    cases.sql("a", "INSERT INTO @_p VALUES (2)")
+    cases.expect("a", success=3, failed=0)
+    assert cases.numbers("a") == [1, 2, 3]
+
+
+def test_a_table_may_rely_on_the_servers_lenient_mode(start):
+    cases = start(a=("CREATE TABLE @ (arrival serial, n int, note varchar(9) NOT NULL)", {"sql": INSERT, "strict": False}))
+    cases.send("a", range(5), success=5, failed=0)
+    assert cases.numbers("a") == list(range(5))
 
 
 def test_a_deadlock_is_retried(start):
