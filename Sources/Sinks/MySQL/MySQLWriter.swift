@@ -77,7 +77,7 @@ final class MySQLWriter: ServerConnection {
 
     private func confirm(_ unaffected: [Bool], of transfer: Transfer) {
         for (row, isUnaffected) in unaffected.enumerated() {
-            if isUnaffected { transfer.confirm(row, as: .unaffected) } else { transfer.confirm(row) }
+            transfer.confirm(row, isUnaffected: isUnaffected)
         }
     }
 }

@@ -128,7 +128,7 @@ final class PostgreSQLWriter: ServerConnection {
         }
         for (index, row) in transfer.rows.enumerated() {
             guard let isUnaffected = stored.removeValue(forKey: row.id) else { continue }
-            if isUnaffected { transfer.confirm(index, as: .unaffected) } else { transfer.confirm(index) }
+            transfer.confirm(index, isUnaffected: isUnaffected)
         }
         takeTransfer()?.end()
     }

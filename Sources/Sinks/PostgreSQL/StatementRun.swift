@@ -266,7 +266,7 @@ final class StatementRun {
 
     private func confirmExecuted() {
         for (row, isUnaffected) in executed {
-            if isUnaffected { transfer.confirm(row, as: .unaffected) } else { transfer.confirm(row) }
+            transfer.confirm(row, isUnaffected: isUnaffected)
         }
         executed.removeAll(keepingCapacity: true)
     }

@@ -45,7 +45,7 @@ struct TransferLimits {
 
     /// The server has answered a transfer.
     mutating func noteAnswer(to transfer: Transfer, after duration: Int64, _ now: Int64) {
-        if !transfer.rows.isEmpty, !transfer.isConfirmed.contains(false) {
+        if !transfer.rows.isEmpty, transfer.rows.indices.allSatisfy(transfer.hasResult) {
             size.noteSuccess(rows: transfer.rows.count, bytes: transfer.bytes, duration: duration, now)
         }
         durations = (duration, durations.last)

@@ -51,7 +51,7 @@ struct TransferSize {
         conflictsUntil = now + Self.conflictMemory
     }
 
-    /// The server has confirmed all rows of a transfer.
+    /// The server has answered for all rows of a transfer.
     mutating func noteSuccess(rows: Int, bytes: Int, duration: Int64, _ now: Int64) {
         estimateLatency(rows: rows, duration: duration)
         let allowed = holdsLocks ? Self.transactionTime + 2 * latency : min(Self.maxTime, timeout / 4)
