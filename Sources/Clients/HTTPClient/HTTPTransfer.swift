@@ -14,6 +14,8 @@ package final class HTTPTransfer {
         package var maxResponseBytes = 64 * 1024
         /// It ends when the connection is made, and sends no request. Releasing it closes the connection.
         package var connectsOnly = false
+        /// Each request opens a connection, which later requests of other transfers may reuse.
+        package var opensConnection = false
         /// The timeout starts again whenever more of a large body has left; see ``UploadMonitor``.
         package var countsUploadAsProgress = false
         package var basicCredentials: (username: String, password: String)?
@@ -74,8 +76,7 @@ package final class HTTPTransfer {
     }
 
     deinit {
-        if isMonitored { connector.uploads.remove(self, isAnswered: false) }
-        pool?.remove(easy)
+        cancel()
         curl_easy_cleanup(easy)
         errorText.deallocate()
     }
@@ -186,6 +187,21 @@ package final class HTTPTransfer {
         return pool.flatMap { port > 0 ? UploadMonitor.SocketKey(pool: $0.id, localPort: port) : nil }
     }
 
+    /// Whether the running request has neither opened a connection nor got a status.
+    package var isSilentOnReusedConnection: Bool {
+        var connects = 0
+        sluice_curl_get_long(easy, CURLINFO_NUM_CONNECTS, &connects)
+        return connects == 0 && status == nil
+    }
+
+    /// Ends the running request without calling the completion.
+    /// - Parameter retiresConnections: whether the other connections of its pool are not to be reused either.
+    package func cancel(retiresConnections: Bool = false) {
+        if exchange(&isMonitored, with: false) { connector.uploads.remove(self, isAnswered: false) }
+        if retiresConnections { pool?.isRetired = true }
+        pool.take()?.remove(easy)
+    }
+
     /// Ends the running request as libcurl's own timeout does.
     func timeOut() { finish(CURLE_OPERATION_TIMEDOUT) }
 
@@ -284,6 +300,7 @@ package final class HTTPTransfer {
             sluice_curl_set_string(easy, CURLOPT_PASSWORD, signing.secret)
         }
         if options.connectsOnly { sluice_curl_set_long(easy, CURLOPT_CONNECT_ONLY, 1) }
+        if options.opensConnection { sluice_curl_set_long(easy, CURLOPT_FRESH_CONNECT, 1) }
         connector.endpoint.configure(easy)
         reportNewSockets()
         sluice_curl_set_pointer(easy, CURLOPT_WRITEDATA, context)

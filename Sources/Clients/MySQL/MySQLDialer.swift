@@ -17,7 +17,9 @@ enum MySQLDialer {
             let now = MonotonicClock.milliseconds
             let end = now + (deadline - now) / Int64(addresses.count - failures.count)
             switch try MySQLLogin(server: server, handle: handle).run(at: address, greetingDeadline: end) {
-            case .loggedIn: return handle
+            case .loggedIn:
+                TCPKeepAlive.enable(on: handle.descriptor)
+                return handle
             case .skipped(let error): failures.append(error)
             }
             if handle.isAborted { break }

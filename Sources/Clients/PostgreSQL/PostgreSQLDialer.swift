@@ -131,6 +131,7 @@ package final class PostgreSQLDialer {
         guard PQsetnonblocking(handle, 1) == 0, PQenterPipelineMode(handle) == 1 else {
             throw PostgreSQLError(connection: handle)
         }
+        TCPKeepAlive.enable(on: PQsocket(handle))
         server.lastAddress.value.withLock { $0 = address }
         attempt = nil
         return handle

@@ -35,6 +35,7 @@ final class RedisSocket {
         guard descriptor >= 0 else { throw failure(errno) }
         var enabled: Int32 = 1
         guard setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &enabled, 4) == 0 else { throw failure(errno) }
+        TCPKeepAlive.enable(on: descriptor)
         let code = endpoint.address.withUnsafeBytes { [descriptor] in
             let address = $0.baseAddress?.assumingMemoryBound(to: sockaddr.self)
             return connect(descriptor, address, socklen_t($0.count)) == 0 ? 0 : errno

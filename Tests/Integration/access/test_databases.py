@@ -18,6 +18,7 @@ from support.access_databases import (
 from support.api import serve
 from support.broker import free_port
 from support.cluster import alarms
+from support.gate import Gate
 from support.mqtt import Closed
 from support.processes import PASSWORD
 from support.waiting import wait_for
@@ -157,6 +158,19 @@ def test_a_hanging_database_times_out_and_delays_no_connected_client(sluice, cli
         wait_for(lambda: "time" in alarm_text(node))
     wait_for(lambda: alarms(node) == [])
     assert login(node, "ada") == 0
+
+
+def test_logins_and_checks_survive_silently_dropped_connections(sluice, client, store):
+    gate = Gate(store.server.port)
+    keys = {"server": gate.address, "pool_size": 1}
+    node = store.start(sluice, store.users(**keys)[1], store.rules(EVERYTHING, **keys)[1])
+    ada = client(node, version=5, username="ada", password="pw")
+    gate.drop()
+    with ThreadPoolExecutor(4) as pool:
+        assert set(pool.map(lambda _: login(node, "ada"), range(4))) == {0}
+    gate.drop()
+    assert suback(ada, "t") == [0]
+    assert alarms(node) == []
 
 
 def test_a_wrong_password_of_the_database_raises_an_alarm_at_the_start(sluice, store):

@@ -8,6 +8,7 @@ import pytest
 from support.access import Body, connack
 from support.api import serve, serve_cluster
 from support.cluster import alarms
+from support.gate import Gate
 from support.mqtt import PUBACK, Will, decode_properties
 from support.waiting import wait_for
 
@@ -172,6 +173,29 @@ def test_a_session_that_is_resumed_on_another_node_loses_a_denied_subscription(c
     device = client(nodes[1], "device", **PERSISTENT)
     rights.answers = {}
     assert delivered(device, client(nodes[2]), "denied", "kept") == ["kept"]
+
+
+def test_a_login_survives_a_silently_dropped_connection(sluice, service):
+    gate = Gate(service(lambda _: ALLOW).server.server_port)
+    entry = {"mechanism": "password_based", "backend": "http", "url": f"http://{gate.address}/", "pool_size": 1}
+    broker = sluice({"authentication": [entry]})
+    for _ in range(3):
+        assert connack(broker.port, username="ada", password="pw") == 0
+        gate.drop()
+
+
+def test_a_slow_service_decides_although_it_refuses_the_repeated_request(sluice, service):
+    refused = threading.Event()
+
+    def answer(_):
+        if len(slow.seen) == 3:
+            refused.set()
+            return FAIL
+        return ALLOW if len(slow.seen) == 1 or refused.wait(5) else FAIL
+
+    slow = service(answer)
+    broker = sluice({"authentication": [{"mechanism": "password_based", "backend": "http", "url": slow.url}]})
+    assert [connack(broker.port, username="ada", password="pw") for _ in range(2)] == [0, 0]
 
 
 def test_a_service_whose_answer_is_no_decision_is_failing(sluice, client, service):

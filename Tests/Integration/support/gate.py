@@ -4,6 +4,7 @@ import contextlib
 import socket
 import threading
 import time
+import weakref
 
 
 class Gate:
@@ -11,6 +12,8 @@ class Gate:
 
     def __init__(self, port: int, passes=1 << 30, rate=float("inf")):
         self.port, self.passes, self.rate, self.hanging = port, passes, rate, []
+        self.passed: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+        self.dropped: set[socket.socket] = set()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.run, daemon=True).start()
@@ -25,6 +28,7 @@ class Gate:
                     continue
                 with contextlib.suppress(ConnectionRefusedError):
                     other = socket.create_connection(("127.0.0.1", self.port))
+                    self.passed.update((connection, other))
                     for ends in (connection, other), (other, connection):
                         threading.Thread(target=self.copy, args=ends, daemon=True).start()
 
@@ -32,10 +36,15 @@ class Gate:
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 time.sleep(len(data) / self.rate)
-                target.sendall(data)
+                if source not in self.dropped:
+                    target.sendall(data)
         for end in source, target:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
+
+    def drop(self) -> None:
+        """The present connections stay open and pass nothing, as behind a firewall that has forgotten them."""
+        self.dropped = set(self.passed)
 
     def open(self) -> None:
         self.passes = 1 << 30

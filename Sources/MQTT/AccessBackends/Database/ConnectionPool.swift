@@ -12,12 +12,12 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
 
     struct Lease {
         let connection: Connection
-        /// The server may have closed it since its last use.
-        let isReused: Bool
+        /// Nil for a new one. The server or a firewall may have closed it since.
+        let lastUse: Int64?
     }
 
     private enum Turn {
-        case reuse(Connection)
+        case reuse(Lease)
         case connect
     }
 
@@ -44,10 +44,18 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
     func lease(deadline: Int64) throws(DatabaseError) -> Lease {
         while true {
             switch try monitor.withLock({ () throws(DatabaseError) in try waitForTurn(deadline) }) {
-            case .reuse(let connection): return Lease(connection: connection, isReused: true)
-            case .connect: if let new = try connect(deadline) { return Lease(connection: new, isReused: false) }
+            case .reuse(let lease): return lease
+            case .connect: if let new = try connect(deadline) { return Lease(connection: new, lastUse: nil) }
             }
         }
+    }
+
+    /// For a second attempt, which does not wait for its turn: a connection that has worked after `time`, or a new one.
+    func lease(usedAfter time: Int64, deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> Lease {
+        if let lease = monitor.withLock({ takeIdle(usedAfter: time) }) { return lease }
+        let connection = try server.connect(deadline: deadline, isOnlyOne: keepsWaiting)
+        monitor.withLock { leased += 1 }
+        return Lease(connection: connection, lastUse: nil)
     }
 
     func release(_ lease: Lease) {
@@ -75,6 +83,14 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
     private var hasConnections: Bool { leased > 0 || !idle.isEmpty }
 
     /// With the lock held.
+    private func takeIdle(usedAfter time: Int64) -> Lease? {
+        guard let (connection, since) = idle.last, since > time else { return nil }
+        idle.removeLast()
+        leased += 1
+        return Lease(connection: connection, lastUse: since)
+    }
+
+    /// With the lock held.
     private func waitForTurn(_ deadline: Int64) throws(DatabaseError) -> Turn {
         waiting.append(deadline)
         defer {
@@ -84,10 +100,7 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
         while case let now = MonotonicClock.milliseconds, now < deadline {
             var wakeTime = deadline
             if waiting.min() == deadline {
-                if let connection = idle.popLast()?.connection {
-                    leased += 1
-                    return .reuse(connection)
-                }
+                if let lease = takeIdle(usedAfter: .min) { return .reuse(lease) }
                 // Each refusal costs the server a process or a thread, and a log line.
                 let retryTime = refusal.map { $0.time + (hasConnections ? 1000 : 100) } ?? now
                 if retryTime <= now {

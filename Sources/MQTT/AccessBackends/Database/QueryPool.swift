@@ -43,6 +43,7 @@ final class QueryPool<Server: Database>: Sendable {
     private let settings: QuerySettings<Server>
     private let hasPassword: Bool
     private let connections: ConnectionPool<Server>
+    private let repeater: QueryRepeater
     /// Guards `state` across waits; the mutex only makes it `Sendable`.
     private let monitor = Monitor()
     private let state = Mutex(State())
@@ -60,11 +61,18 @@ final class QueryPool<Server: Database>: Sendable {
             where: { $0.server.connects(like: settings.server) },
             orMake: { ConnectionPool(settings.server, lines: resources.lines) })
         health = SourceHealth(failure, lines: lines)
+        repeater = QueryRepeater(timeout: settings.timeout.inMilliseconds)
         if let advice = query.advice {
             lines.warning(
                 "A query for \(Server.title) may grant more than intended.", metadata: ["problem": "\(advice)"])
         }
-        try monitor.withLock { () throws(AccessFailure) in try addThread() }
+        do throws(AccessFailure) {
+            try repeater.start()
+            try monitor.withLock { () throws(AccessFailure) in try addThread() }
+        } catch {
+            repeater.stop()
+            throw error
+        }
     }
 
     var clientCertificateFile: String? { settings.server.tls.isEnabled ? settings.server.tls.certificateFile : nil }
@@ -85,15 +93,12 @@ final class QueryPool<Server: Database>: Sendable {
             }
         }
         guard isQueued else { return finish(.failure(DatabaseError(.timeout, "too many queries are queued")), done) }
-        guard needsThread else { return }
-        do throws(AccessFailure) { try monitor.withLock { () throws(AccessFailure) in try addThread() } } catch {
-            // The threads that run take the request.
-            health.failed("\(error)")
-        }
+        if needsThread { tryToAddThread() }
     }
 
     /// The threads end after the queued requests.
     func stop() {
+        repeater.stop()
         monitor.withLock {
             state.withLock { $0.isStopped = true }
             monitor.wakeAll()
@@ -108,15 +113,44 @@ final class QueryPool<Server: Database>: Sendable {
         state.withLock { $0.threads += 1 }
     }
 
+    private func tryToAddThread() {
+        do throws(AccessFailure) { try monitor.withLock { () throws(AccessFailure) in try addThread() } } catch {
+            // The threads that run take the requests.
+            health.failed("\(error)")
+        }
+    }
+
+    // MARK: On the repeater's thread
+
+    /// A failure is left to the first attempt.
+    private func repeatQuery(_ request: Request, _ race: QueryRepeater.Race, startedAt: Int64) {
+        let lease = try? connections.lease(usedAfter: startedAt, deadline: request.deadline) {
+            !repeater.isDecided(race)
+        }
+        guard let lease else { return }
+        guard !repeater.isDecided(race) else { return connections.release(lease) }
+        let result = Result { () throws(DatabaseError) in try rows(for: request, on: lease.connection) }
+        if case .failure(let error) = result, !error.concernsValue { return connections.discard(lease) }
+        connections.release(lease)
+        guard repeater.decide(race) else { return }
+        // The thread of the first attempt may be blocked until the deadline, so it is replaced.
+        update { $0.threads -= 1 }
+        tryToAddThread()
+        finish(result, request.done)
+    }
+
     // MARK: On a thread of the pool
 
     private func run() {
         while let work = nextWork() {
             switch work {
             case .query(let request):
-                let result = withConnection(request.deadline) { connection throws(DatabaseError) in
-                    try query.rows(request.parameters, on: connection, deadline: request.deadline, lines: lines)
+                let start = MonotonicClock.milliseconds
+                let race = QueryRepeater.Race { [self] in repeatQuery(request, $0, startedAt: start) }
+                let result = withConnection(request.deadline, race) { connection throws(DatabaseError) in
+                    try rows(for: request, on: connection)
                 }
+                guard repeater.decide(race) else { return }
                 finish(result, request.done)
             case .probe:
                 let deadline = deadline
@@ -128,6 +162,12 @@ final class QueryPool<Server: Database>: Sendable {
             case .closeIdleConnections: connections.closeIdleConnections()
             }
         }
+    }
+
+    private func rows(for request: Request, on connection: Server.Query.Connection) throws(DatabaseError)
+        -> [DatabaseRow]
+    {
+        try query.rows(request.parameters, on: connection, deadline: request.deadline, lines: lines)
     }
 
     /// Nil when the pool has stopped.
@@ -157,12 +197,16 @@ final class QueryPool<Server: Database>: Sendable {
     }
 
     private func withConnection<Value>(
-        _ deadline: Int64, _ body: (Server.Query.Connection) throws(DatabaseError) -> Value
+        _ deadline: Int64, _ race: QueryRepeater.Race? = nil,
+        _ body: (Server.Query.Connection) throws(DatabaseError) -> Value
     ) -> Result<Value, DatabaseError> {
         var isRetry = false
         while true {
             let lease: ConnectionPool<Server>.Lease
             do { lease = try connections.lease(deadline: deadline) } catch { return .failure(error) }
+            if let race, let lastUse = lease.lastUse, !isRetry {
+                repeater.watch(race, lastUse: lastUse, deadline: deadline)
+            }
             let result = Result { () throws(DatabaseError) in try body(lease.connection) }
             guard case .failure(let error) = result, !error.concernsValue else {
                 connections.release(lease)
@@ -170,7 +214,7 @@ final class QueryPool<Server: Database>: Sendable {
             }
             connections.discard(lease)
             // A restart has closed all idle connections. After a failover, another connection may reach another server.
-            guard lease.isReused, error.kind == .connection || error.kind == .statement && !isRetry else {
+            guard lease.lastUse != nil, error.kind == .connection || error.kind == .statement && !isRetry else {
                 return result
             }
             isRetry = true

@@ -40,8 +40,8 @@ struct HTTPAccessSettings: Sendable {
                 doc: "Accepted for EMQX compatibility."),
             IgnoredField("max_inactive", because: "connections are replaced after five minutes"),
             IgnoredField("pool_type", because: "any free connection is used"),
-            IgnoredField("max_retries", because: "requests are not retried"),
-            IgnoredField("retry_interval", because: "requests are not retried"))
+            IgnoredField("max_retries", because: "a failed request is not retried"),
+            IgnoredField("retry_interval", because: "a failed request is not retried"))
         keys.markAbsentInEMQX("max_inactive", "pool_type")
     }
 }

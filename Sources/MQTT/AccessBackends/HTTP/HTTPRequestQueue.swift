@@ -80,6 +80,12 @@ final class HTTPRequestQueue: @unchecked Sendable {
     private var lastExpiry: Int64 = 0
     private var slots: [Slot] = []
     private var idleSlots: [Slot] = []
+    private var overdue: OverdueRequests<Slot>
+    /// The second attempt of a slot's request.
+    private var repetition: (slot: Slot, transfer: HTTPTransfer)?
+    private var spareTransfer: HTTPTransfer?
+    /// When the last request has ended, in monotonic milliseconds.
+    private var lastUse: Int64 = 0
 
     /// - Parameters:
     ///   - url: any URL of the service; only its scheme, host and port are used.
@@ -88,6 +94,7 @@ final class HTTPRequestQueue: @unchecked Sendable {
     init(url: String, posts: Bool, limit: Int, timeout: Int64, tls: ClientTLSSettings) throws(AccessFailure) {
         self.limit = limit
         self.timeout = timeout
+        overdue = OverdueRequests(timeout: timeout)
         options.method = posts ? "POST" : "GET"
         options.connectTimeout = .milliseconds(timeout)
         do throws(HTTPSetupError) {
@@ -133,11 +140,14 @@ final class HTTPRequestQueue: @unchecked Sendable {
     private func run() {
         while !drainInbox() {
             startQueued()
-            loop.run(until: queue.isEmpty ? .max : MonotonicClock.nanoseconds + Self.expiryInterval * 1_000_000)
+            repeatOverdue()
+            let expiry = queue.isEmpty ? nil : MonotonicClock.milliseconds + Self.expiryInterval
+            let next = [expiry, repetition == nil ? overdue.nextTime : nil].compactMap { $0 }.min()
+            loop.run(until: next.map { $0 * 1_000_000 } ?? .max)
         }
         for slot in slots { complete(slot, .failure(.stopping)) }
         while let pending = queue.popFirst() { finish(pending, .failure(.stopping)) }
-        (slots, idleSlots) = ([], [])
+        (slots, idleSlots, spareTransfer) = ([], [], nil)
         connector.close()
         loop.shutDown()
     }
@@ -176,18 +186,49 @@ final class HTTPRequestQueue: @unchecked Sendable {
             return finish(pending, .failure(.failed("out of memory for a request")))
         }
         slot.pending = pending
-        let (request, transfer) = (pending.request, slot.transfer)
+        pending.request.body?.withUnsafeBytes { slot.body.append($0) }
+        overdue.add(slot, lastUse: lastUse, deadline: pending.deadline, now: now)
+        do throws(HTTPTransfer.StartError) { try start(slot.transfer, pending, body: slot.body, now) } catch {
+            complete(slot, .failure(.failed("the request cannot be built: \(error)")))
+        }
+    }
+
+    private func start(_ transfer: HTTPTransfer, _ pending: Pending, body: OutputBuffer, _ now: Int64)
+        throws(HTTPTransfer.StartError)
+    {
+        let request = pending.request
         transfer.url.removeAll()
         Array(request.url.utf8).withUnsafeBytes { transfer.url.append($0) }
         transfer.headers.removeAll()
         request.headers.flatMap { $0.utf8 + [0] }.withUnsafeBytes { transfer.headers.append(lines: $0) }
-        request.body?.withUnsafeBytes { slot.body.append($0) }
-        do throws(HTTPTransfer.StartError) {
-            try transfer.start(
-                body: request.body.map { _ in slot.body.bytes }, timeout: .milliseconds(pending.deadline - now))
-        } catch {
-            complete(slot, .failure(.failed("the request cannot be built: \(error)")))
+        try transfer.start(body: request.body.map { _ in body.bytes }, timeout: .milliseconds(pending.deadline - now))
+    }
+
+    /// See ``OverdueRequests``. A failure is left to the first attempt.
+    private func repeatOverdue() {
+        let now = MonotonicClock.milliseconds
+        while repetition == nil, let slot = overdue.takeOverdue(now: now) {
+            guard let pending = slot.pending, pending.deadline > now, slot.transfer.isSilentOnReusedConnection,
+                let transfer = spareTransfer ?? makeSpareTransfer(),
+                (try? start(transfer, pending, body: slot.body, now)) != nil
+            else { continue }
+            repetition = (slot, transfer)
         }
+    }
+
+    private func makeSpareTransfer() -> HTTPTransfer? {
+        var options = options
+        options.opensConnection = true
+        spareTransfer = try? HTTPTransfer(connector, options)
+        spareTransfer?.completion = { [unowned self] response in
+            // A busy service may refuse the second request, and still answer the first.
+            guard let slot = repetition.take()?.slot, case .success(let answer) = Self.result(response),
+                answer.status < 500, answer.status != 429
+            else { return }
+            slot.transfer.cancel(retiresConnections: true)
+            complete(slot, .success(answer))
+        }
+        return spareTransfer
     }
 
     private func makeSlot() -> Slot? {
@@ -200,6 +241,9 @@ final class HTTPRequestQueue: @unchecked Sendable {
 
     private func complete(_ slot: Slot, _ result: Result<Answer, Failure>) {
         guard let pending = slot.pending.take() else { return }
+        overdue.remove(slot)
+        if repetition?.slot === slot { repetition.take()?.transfer.cancel() }
+        lastUse = MonotonicClock.milliseconds
         // The body holds a password.
         if let start = slot.body.bytes.baseAddress { explicit_bzero(.init(mutating: start), slot.body.count) }
         slot.body.removeAll()
