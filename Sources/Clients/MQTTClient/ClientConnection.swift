@@ -12,6 +12,11 @@ package protocol ClientRole: AnyObject {
     /// - Returns: whether the packet establishes the client.
     func receive(_ header: FrameHeader, body: Bytes, on connection: ClientConnection, now: Nanoseconds) throws -> Bool
     func writabilityChanged()
+    func pingAnswered()
+}
+
+extension ClientRole {
+    package func pingAnswered() {}
 }
 
 /// One MQTT connection: CONNECT, framing, keep alive and DISCONNECT. It does not reconnect.
@@ -60,7 +65,7 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     let setupTimeout: Nanoseconds
     var isWaitingForProxy = false
     /// See ``PingSchedule``.
-    package var awaitsMessages = false
+    package var reliesOnPings = false
     private let shared: Shared
     private let role: (any ClientRole)?
     private let connect: ConnectPacket
@@ -218,7 +223,7 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
         if now - lastWrite > pings.interval { ping(now: now) }
     }
 
-    private var pings: PingSchedule? { PingSchedule(keepAlive: keepAlive, awaitsMessages: awaitsMessages) }
+    private var pings: PingSchedule? { PingSchedule(keepAlive: keepAlive, reliesOnPings: reliesOnPings) }
 
     private func isOverdue(now: Nanoseconds) -> Bool {
         switch state {
@@ -268,7 +273,9 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
 
     private func handle(_ header: FrameHeader, body: Bytes, now: Nanoseconds) throws {
         switch header.type {
-        case .pingresp: unansweredPings = max(0, unansweredPings - 1)
+        case .pingresp:
+            unansweredPings = max(0, unansweredPings - 1)
+            role?.pingAnswered()
         case .connack, .disconnect:
             // A broker without MQTT 5 refuses it in the format of 3.1.1.
             let format = header.type == .connack && body.count == 2 && body[1] == 1 ? .v311 : version

@@ -11,6 +11,15 @@ final class InboundReader {
         let body: Bytes
         /// What was wrong with the packet, if `body` is a copy without that.
         var defect: String?
+
+        /// A copy with its fixed header.
+        var packet: [UInt8] {
+            OutputBuffer.encode { output in
+                output.append(PacketType.publish.rawValue << 4 | flags)
+                FrameHeader.append(variable: body.count, to: output)
+                output.append(body)
+            }
+        }
     }
 
     private let properties = OutputBuffer(capacity: 16)

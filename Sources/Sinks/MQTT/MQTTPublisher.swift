@@ -71,8 +71,11 @@ final class MQTTPublisher: @unchecked Sendable {
     var client: BackgroundClient { own.client }
     /// See ``Sink/idleState``. Any thread.
     var idleState: QueueHealth.Connection? {
-        action.connector.connect.will == nil ? nil : sessions?.session(of: action)?.state ?? .connecting
+        guard action.connector.connect.will != nil, !isInOutage else { return mailbox.outage.withLock { $0 } }
+        return sessions?.session(of: action)?.state ?? .connecting
     }
+    /// Its broker has stopped answering, so it reconnects even without rows.
+    var isInOutage: Bool { mailbox.outage.withLock { $0.reason != nil } }
     var hasTransfer: Bool { transfer != nil }
     var awaitsAnswers: Bool { inflight > 0 || !unconfirmed.isEmpty }
 
@@ -123,7 +126,10 @@ final class MQTTPublisher: @unchecked Sendable {
 
     // MARK: The connection
 
+    func noteOutage(_ reason: String) { mailbox.outage.withLock { $0 = .disconnected(reason: reason) } }
+
     func connectionAccepted() {
+        if isInOutage { mailbox.outage.withLock { $0 = .connected } }
         mailbox.isConnected.store(true, ordering: .relaxed)
         mailbox.progress.add(1, ordering: .relaxed)
     }

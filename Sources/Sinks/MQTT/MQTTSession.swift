@@ -161,6 +161,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             }
         }
         updateReading()
+        // A transfer has a timeout of its own, which may be longer.
+        connection.reliesOnPings = hasSources || !hasTransfer
         guard connection.isEstablished else { return }
         if window.published == published {
             if hasTransfer { connection.expectMore() }
@@ -177,15 +179,26 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     private func maintainSources(on connection: ClientConnection, now: Int64) {
         guard let wanted, connection.isEstablished else { return }
         let sentUntil = { wanted.sentUntil(source: $0, now: now) }
-        inbox.offerCorrections(sentUntil: sentUntil, now: now)
+        inbox.maintain(sentUntil: sentUntil, isSubscribed: !subscriber.hasRefusals, now: now)
         subscriber.sendDueRequests(on: connection, sentUntil: sentUntil, now: now)
+        checkEchoes()
     }
+
+    private func checkEchoes() {
+        guard hasSources, current?.drainEnd == nil, let connection = client.connection, connection.isEstablished,
+            window.isQuiet(connection), !subscriber.hasRefusals, inbox.beginEchoCheck()
+        else { return }
+        connection.ping(now: connection.now)
+    }
+
+    /// While it drains, echoes are left to the next connection.
+    func pingAnswered() { if current?.drainEnd == nil { inbox.endEchoCheck() } }
 
     private func inboxChanged(_ event: SourceInbox.Event) {
         switch event {
         case .advanced:
             updateReading()
-            if current?.drainEnd != nil { reconcile() }
+            if current?.drainEnd != nil { reconcile() } else { checkEchoes() }
         case .failed:
             disconnect(isFinal: false)
             noteFailure("its messages could not be stored")
@@ -207,7 +220,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         if let connection = client.connection { return maintainSources(on: connection, now: now) }
         guard var wanted, let instance else { return standBy(now) }
         waitingSince = nil
-        guard hasTransfer || wanted.plan.staysConnected && now >= nextAttempt else { return }
+        let reconnects = wanted.plan.staysConnected || publishers.contains(where: \.isInOutage)
+        guard hasTransfer || reconnects && now >= nextAttempt else { return }
         let isReady = subscriber.load(wanted, instance: instance) { [self] in client.execute { self.reconcile() } }
         guard isReady else { return }
         wanted.plan.hasSubscriptions = !subscriber.recorded.isEmpty
@@ -265,7 +279,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             guard isShared || window.isHalfEmpty else { return client.connection?.expectMore() ?? () }
             inbox.offer()
             advance()
-            if current?.drainEnd != nil { reconcile() }
+            if current?.drainEnd != nil { reconcile() } else { checkEchoes() }
         case .failed(let error), .dropped(let error): connectionEnded(error)
         }
     }
@@ -289,7 +303,11 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             for publisher in publishers { publisher.connectionClosed(by: error, wasAlone: isAlone, window) }
             return reconcile()
         }
-        for publisher in publishers { publisher.fail(failure, window) }
+        let isSilent = if case .pingTimeout = error { true } else { false }
+        for publisher in publishers {
+            if isSilent || publisher.isInOutage { publisher.noteOutage(reason) }
+            publisher.fail(failure, window)
+        }
         noteFailure(reason)
     }
 
@@ -307,7 +325,10 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
 
     private func noteFailure(_ reason: String) {
         failures += 1
-        nextAttempt = MonotonicClock.milliseconds + min(100 << Int64(min(failures, 6)), 5000)
+        let delay: Int64 = min(100 << Int64(min(failures, 6)), 5000)
+        nextAttempt = MonotonicClock.milliseconds + delay
+        // An action's own session has no ticks.
+        if !isTicking { client.execute(after: .milliseconds(delay + 1)) { self.reconcile() } }
         // One lost connection is not an outage.
         if failures > 1 { shownState.withLock { $0 = .disconnected(reason: reason) } }
         for monitor in wanted?.runningMonitors ?? [] { monitor.set(failures > 1 ? .disconnected : .connecting, reason) }
@@ -334,7 +355,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         guard let attempt = current else { return false }
         let plan = attempt.assignment.plan
         current?.isAccepted = true
-        connection.awaitsMessages = hasSources
+        connection.reliesOnPings = hasSources || !hasTransfer
         isServerKnown = true
         // The sources' queued messages come before the SUBACK, and may take longer than an action's connect timeout.
         for publisher in publishers { publisher.connectionAccepted() }

@@ -80,6 +80,7 @@ final class MQTTSubscriber {
     private var wasCoverUnanswered = false
 
     var recorded: [RecordedSubscription] { record?.subscriptions.withLock { $0 } ?? [] }
+    var hasRefusals: Bool { requests.contains { $0.state == .refused } }
 
     /// - Parameter done: called on any thread if the result is false.
     /// - Returns: whether it knows what the session should have.

@@ -43,16 +43,16 @@ struct RetainedMirror {
         copies = [:]
     }
 
-    /// - Returns: false for the broker's copy of a value that the source has. One that expires may have been renewed.
-    mutating func admit(_ message: PublishView, now: Int64) -> Bool {
+    /// Whether it is the broker's copy of a value that the source has. One that expires may have been renewed.
+    mutating func isCopy(_ message: PublishView, now: Int64) -> Bool {
+        guard let value = copies.removeValue(forKey: stableHash(message.topic)) else { return false }
+        return value == stableHash(message.payload) && now < copiesEnd && message.messageExpiryInterval == nil
+    }
+
+    mutating func noteReceived(_ message: PublishView, now: Int64) {
         let key = stableHash(message.topic)
-        let value = stableHash(message.payload)
-        if copies.removeValue(forKey: key) == value, now < copiesEnd, message.messageExpiryInterval == nil {
-            return false
-        }
         removeCorrection(key)
-        set(key, Topic(value: value, receivedAt: now))
-        return true
+        set(key, Topic(value: stableHash(message.payload), receivedAt: now))
     }
 
     /// - Parameter packet: the row as a PUBLISH.

@@ -10,9 +10,9 @@ final class ReturnPath {
     let source: Int
     /// Nil unless the source ``MQTTSessionPlan/Source/sharesRetained``.
     var mirror: RetainedMirror?
-    /// Whether the source wants No Local, and the connection has none.
-    var lacksNoLocal = false
-    private var own = OwnMessages()
+    /// Nil with MQTT 5, which has No Local.
+    var own: OwnMessages?
+    let sourceID: String
     private let filter: [UInt8]
     private let version: ProtocolVersion
 
@@ -20,25 +20,36 @@ final class ReturnPath {
     init?(source: Int, of plan: MQTTSessionPlan) {
         let member = plan.sources[source]
         version = plan.connector.connect.version
-        guard member.isRunning, member.sharesRetained || member.definition.asksForNoLocal && version != .v5 else {
-            return nil
-        }
+        let isShared = member.definition.topics != member.definition.filter
+        let mayGetEchoes =
+            version != .v5 && (member.definition.asksForNoLocal || member.definition.isNoLocal && !isShared)
+        guard member.isRunning, member.sharesRetained || mayGetEchoes else { return nil }
         self.source = source
+        sourceID = member.definition.id
+        own = version == .v5 ? nil : OwnMessages()
         filter = Array(member.definition.topics.utf8)
         mirror = member.sharesRetained ? RetainedMirror() : nil
     }
 
     /// - Returns: whether the source's rules are to get the message.
-    func admit(_ message: PublishView) -> Bool {
-        if lacksNoLocal, own.remove(topic: message.topic, payload: message.payload, now: MonotonicClock.milliseconds) {
-            return false
+    func admit(_ message: InboundReader.Message, identifier: UInt16) -> Bool {
+        let (view, now) = (message.view, MonotonicClock.milliseconds)
+        if view.isRetained, mirror?.isCopy(view, now: now) == true { return false }
+        let isEcho = own?.remove(
+            topic: view.topic, payload: view.payload, identifier: identifier, isDuplicate: message.flags & 8 != 0,
+            now: now
+        ) {
+            // A late retained message would replace a newer one.
+            view.isRetained ? nil : message.packet
         }
-        return !message.isRetained || mirror?.admit(message, now: MonotonicClock.milliseconds) ?? true
+        guard isEcho != true else { return false }
+        if view.isRetained { mirror?.noteReceived(view, now: now) }
+        return true
     }
 
     func notePublished(_ row: RowFrame) {
-        guard lacksNoLocal, matches(row) else { return }
-        own.add(topic: row.target, payload: row.body, now: MonotonicClock.milliseconds)
+        guard own != nil, matches(row) else { return }
+        own?.add(topic: row.target, payload: row.body, now: MonotonicClock.milliseconds)
     }
 
     /// - Parameter runtime: has the clock of the row's timestamp.

@@ -96,10 +96,17 @@ final class SourceInbox: @unchecked Sendable {
     func begin(_ assignment: MQTTSession.Assignment, former: [RecordedSubscription], isResumed: Bool, isBridge: Bool) {
         let plan = assignment.plan
         if exchange(&lastVersion, with: plan.version) != plan.version {
-            returnPaths = plan.sources.indices.map { ReturnPath(source: $0, of: plan) }
+            let earlier = exchange(&returnPaths, with: plan.sources.indices.map { ReturnPath(source: $0, of: plan) })
+            // The session may have queued echoes.
+            for case let path? in returnPaths where path.own != nil {
+                for case let old? in earlier where old.sourceID == path.sourceID { path.own = old.own ?? path.own }
+            }
         }
         for case let path? in returnPaths {
-            path.lacksNoLocal = plan.connector.connect.version != .v5 && !isBridge
+            // It may be another broker.
+            if !isResumed, path.own != nil { path.own = OwnMessages() }
+            path.own?.isBridge = isBridge
+            path.own?.interrupt(now: MonotonicClock.milliseconds)
             if plan.isPersistent, !isResumed { path.mirror?.forgetValues() }
         }
         guard assignment.plan.sources.contains(where: \.isRunning) else { return }
@@ -126,6 +133,7 @@ final class SourceInbox: @unchecked Sendable {
     func append(_ header: FrameHeader, body: Bytes) {
         guard let intake else { return }
         let identifier = InboundReader.packetIdentifier(flags: header.flags, body: body)
+        if identifier != 0 { for path in returnPaths { path?.own?.cancelCheck() } }
         let isOverfull = pending?.bytes ?? 0 >= Self.maxBytes
         if hasSkipped || isOverfull, identifier != 0, intake.assignment.plan.isPersistent { return hasSkipped = true }
         let round = pending ?? Round(intake.assignment)
@@ -142,7 +150,7 @@ final class SourceInbox: @unchecked Sendable {
                     intake.gaps.insert(source)
                     return round.assignment.monitors[source].noteDropped("its rules are too far behind")
                 }
-                guard returnPaths[source]?.admit(message.view) ?? true else { return }
+                guard returnPaths[source]?.admit(message, identifier: identifier) ?? true else { return }
                 round.add(message, for: source, position: position, of: intake)
             }
             if !isRouted { round.assignment.runningMonitors[0].noteDropped("no running source has its topic") }
@@ -154,24 +162,44 @@ final class SourceInbox: @unchecked Sendable {
     /// The broker is about to send the source its retained messages.
     func expectCopies(for source: Int) { returnPaths[source]?.mirror?.expectCopies(now: MonotonicClock.milliseconds) }
 
-    /// See ``RetainedMirror``.
-    func offerCorrections(sentUntil: (Int) -> Int64, now: Int64) {
-        guard let intake, !hasSkipped else { return }
+    /// Offers the corrections of ``RetainedMirror``, and ages ``OwnMessages``.
+    func maintain(sentUntil: (Int) -> Int64, isSubscribed: Bool, now: Int64) {
+        guard intake != nil, !hasSkipped else { return }
+        for case let path? in returnPaths {
+            if !isSubscribed { path.own?.interrupt(now: now) }
+            add(path.own?.age(now: now) ?? [], for: path.source)
+            guard path.mirror?.hasCorrections == true else { continue }
+            add(path.mirror?.takeCorrections(sentUntil: sentUntil(path.source), now: now) ?? [], for: path.source)
+        }
+        offer()
+    }
+
+    /// The broker has answered all that the actions have sent.
+    /// - Returns: whether a ping is to be sent; see ``OwnMessages``.
+    func beginEchoCheck() -> Bool {
+        guard isEmpty, !hasSkipped else { return false }
+        return returnPaths.count { $0?.own?.beginCheck(now: MonotonicClock.milliseconds) == true } > 0
+    }
+
+    func endEchoCheck() {
+        for case let path? in returnPaths { add(path.own?.endCheck() ?? [], for: path.source) }
+    }
+
+    /// - Parameter packets: of messages that need no acknowledgement.
+    private func add(_ packets: [[UInt8]], for source: Int) {
+        guard let intake else { return }
         let version = intake.assignment.plan.connector.connect.version
-        for case let path? in returnPaths where path.mirror?.hasCorrections == true {
-            for packet in path.mirror?.takeCorrections(sentUntil: sentUntil(path.source), now: now) ?? [] {
-                let round = pending ?? Round(intake.assignment)
-                pending = round
-                do {
-                    try packet.withUnsafeBytes { bytes in
-                        guard let header = try FrameHeader.read(bytes, version: version) else { return }
-                        let body = Bytes(rebasing: bytes[header.headerLength...])
-                        let message = try reader.read(body, flags: header.flags, version: version)
-                        round.add(message, for: path.source, position: round.acknowledgements.endIndex, of: intake)
-                    }
-                } catch { round.assignment.monitors[path.source].noteDropped("it cannot be read: \(error)") }
-            }
-            offer()
+        for packet in packets {
+            let round = pending ?? Round(intake.assignment)
+            pending = round
+            do {
+                try packet.withUnsafeBytes { bytes in
+                    guard let header = try FrameHeader.read(bytes, version: version) else { return }
+                    let body = Bytes(rebasing: bytes[header.headerLength...])
+                    let message = try reader.read(body, flags: header.flags, version: version)
+                    round.add(message, for: source, position: round.acknowledgements.endIndex, of: intake)
+                }
+            } catch { round.assignment.monitors[source].noteDropped("it cannot be read: \(error)") }
         }
     }
 
@@ -205,6 +233,7 @@ final class SourceInbox: @unchecked Sendable {
         switch outcome {
         case .postponed where round.isAnswerable:
             monitor.noteHeld()
+            for path in returnPaths { path?.own?.interrupt(now: MonotonicClock.milliseconds) }
             return client.execute(after: .milliseconds(20)) { self.hand(source, of: round) }
         case .unknown where round.isAnswerable: notify(.failed)
         case .committed(let count):

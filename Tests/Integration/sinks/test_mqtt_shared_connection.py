@@ -103,6 +103,42 @@ def test_no_local_holds_without_bridge_mode(sluice, client, closing, remote, is_
     assert [message.topic for message in local.receive(4)] == ["home/a", "home/a", "home/a/x", "home/end"]
 
 
+@pytest.mark.parametrize("returns_messages", [False, True])
+@pytest.mark.parametrize(("qos", "retain"), [(0, False), (1, False), (1, True)])
+def test_no_local_holds_whether_or_not_a_bridge_gets_it(sluice, client, closing, remote, returns_messages, qos, retain):
+    link = closing(Link(remote.port))
+    link.ignores_bridges = returns_messages
+    node = sluice(rules=rules(link, action={"qos": "${qos}", "retain": "${flags.retain}"}))
+    local, central = subscriber(client, node), subscriber(client, remote)
+    for connection in (1, 2):
+        wait_for(lambda count=connection: len(link.bridge_flags) == count and is_connected(node))
+        for broker, count in (node, 10), (remote, 3):
+            publisher = client(broker)
+            for _ in range(count):
+                publisher.publish("home/hall", "toggle", qos=qos, retain=retain)
+            publisher.publish("home/end", f"{connection} {count}", qos=qos)
+            for reader in central, local:
+                assert [message.topic for message in reader.receive(count + 1)] == ["home/hall"] * count + ["home/end"]
+            wait_for(lambda: node.sink(UP)["queuing"] + node.sink(UP)["inflight"] == 0)
+        wait_for(lambda end=f"{connection} 3": link.has_acknowledged(end.encode()))
+        link.cut(is_up=True)
+    assert link.bridge_flags[:2] == [True, True]
+
+
+def test_an_idle_action_shows_a_frozen_broker_and_reconnects(sluice, client, remote):
+    keys = {"server": f"127.0.0.1:{remote.port}", "topic": "up", "connect_timeout": "1s", "keepalive": "1s"}
+    node = sluice(rules=rule_file("mqtt", keys))
+    client(node).publish("in/a", "1", qos=1)
+
+    def status():
+        return [action["status"] for action in node.ask("sinks list")]
+
+    wait_for(lambda: status() == ["connected"])
+    with remote.stopped():
+        wait_for(lambda: status() == ["disconnected"])
+    wait_for(lambda: status() == ["connected"])
+
+
 @pytest.mark.parametrize("version", ["v4", "v5"])
 def test_retained_messages_converge_on_both_sides(sluice, client, closing, remote, version):
     def publish(broker, qos=1, **values):

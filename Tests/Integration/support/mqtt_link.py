@@ -11,7 +11,10 @@ PUBLISH_QOS_1, PUBACK = 0x32, 0x40
 
 
 class Link(socketserver.ThreadingTCPServer):
-    """With `refuses_bridges`, it closes a connection that announces a bridge, as a broker without them does."""
+    """With `refuses_bridges`, it closes a connection that announces a bridge, as a broker without them does.
+
+    With `ignores_bridges`, the broker accepts a bridge but returns its messages, as EMQX does.
+    """
 
     daemon_threads = True
 
@@ -21,6 +24,7 @@ class Link(socketserver.ThreadingTCPServer):
         self.upstream = upstream
         self.is_up = is_up
         self.refuses_bridges = refuses_bridges
+        self.ignores_bridges = False
         self.closes_next = False
         # Whether each connection that it has passed on announced a bridge.
         self.bridge_flags: list[bool] = []
@@ -62,7 +66,7 @@ class _Connection(socketserver.BaseRequestHandler):
             with socket.create_connection(("127.0.0.1", link.upstream)) as upstream:
                 link.sockets += [self.request, upstream]
                 link.sent, link.answered = bytearray(), bytearray()
-                upstream.sendall(connect)
+                upstream.sendall(connect.replace(b"MQTT\x84", b"MQTT\x04") if link.ignores_bridges else connect)
                 answers = threading.Thread(target=_copy, args=(upstream, self.request, link.answered), daemon=True)
                 answers.start()
                 _copy(self.request, upstream, link.sent)
