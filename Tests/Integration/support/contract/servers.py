@@ -63,10 +63,7 @@ class Webhook(Subject):
 
 class InfluxDB(Subject):
     type, error, poison = "influxdb", '"site"', '{"site": "text"}'
-    lacks = {  # noqa: RUF012
-        "targets": "a request has one database",
-        "effects": "the server does not say that a point has replaced another",
-    }
+    lacks = {"targets": "a request has one database"}  # noqa: RUF012
     front = None
 
     def __init__(self, closing, shared):
@@ -113,6 +110,10 @@ class InfluxDB(Subject):
         self.confirm_in_parts()
         self.front.fault = lambda request, number: busy if self.is_conflict(2) else self.forward(request, number)
         return {"server": f"127.0.0.1:{self.port}"}
+
+    def skip_duplicates(self) -> Keys:
+        """A point replaces the one with the same series and time."""
+        return {"write_syntax": 'flow,id=${payload} payload="${payload}" 1767225600000'}
 
 
 class Kafka(Subject):
