@@ -11,8 +11,8 @@ struct RouteEvidence {
         var aloneAt: Int64?
     }
 
-    /// For so long, a refused row waits for evidence.
-    static let timeout: Int64 = 2 * .second
+    /// Refusals of several rows for so long are an outage.
+    private static let outageTime: Int64 = 2 * .second
     /// The rows between two accepted requests that are blamed without having failed alone twice.
     private static let maxPresumed = 100
     /// Beyond it all are forgotten, and noted again at their next refusal.
@@ -28,10 +28,13 @@ struct RouteEvidence {
     private var streak: (rows: Int, since: Int64) = (0, .min)
     private var presumed = 0
 
+    /// For so long, a refused row waits for evidence. A receiver that has worked may be in a short deployment.
+    var timeout: Int64 { (acceptedAt == .min ? 2 : 5) * .second }
+
     /// Whether too many rows were refused to blame them without evidence.
     var suggestsOutage: Bool { streak.rows > (acceptedAt == .min ? 1 : 2) }
 
-    func showsOutage(_ now: Int64) -> Bool { suggestsOutage && now - streak.since >= Self.timeout }
+    func showsOutage(_ now: Int64) -> Bool { suggestsOutage && now - streak.since >= Self.outageTime }
 
     func firstRefusal(of row: QueuedRow) -> Int64? { refusals[row.frame.id]?.firstAt }
 
@@ -84,7 +87,7 @@ struct RouteEvidence {
             refusedKeys.contains(key) && newestAccepted.orderKey != key && newestAccepted.queuedAt > row.queuedAt
         let isPresumed = !isProven && (hasEvidence || isOvertaken) && presumed < Self.maxPresumed
         guard rows.count == 1 else { return isProven || isPresumed }
-        guard isProven || isPresumed || !suggestsOutage && now - (refusal?.firstAt ?? now) >= Self.timeout else {
+        guard isProven || isPresumed || !suggestsOutage && now - (refusal?.firstAt ?? now) >= timeout else {
             return false
         }
         if isPresumed { presumed += 1 }

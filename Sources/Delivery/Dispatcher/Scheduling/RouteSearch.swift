@@ -141,7 +141,7 @@ final class RouteSearch {
             delivery.history.witnessDueAt = now
             return retries.add(delivery, until: now)
         }
-        let timeout = (evidence.firstRefusal(of: delivery.rows[0]) ?? now) + RouteEvidence.timeout
+        let timeout = (evidence.firstRefusal(of: delivery.rows[0]) ?? now) + evidence.timeout
         retries.add(refused: delivery, notAfter: timeout > now ? timeout : .max, now)
     }
 }
