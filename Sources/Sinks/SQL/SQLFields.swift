@@ -6,7 +6,7 @@ import RowQueue
 enum SQLFields {
     static let allowUnaffected = Field(
         "allow_unaffected", .bool, default: false, hotReload: true,
-        doc: "Raises no alarm when the statement affects no row for many rows.")
+        doc: "Raises no alarm when many rows have no effect.")
 
     static func configure(_ worker: inout WorkerSettings, for action: SinkConfiguration) {
         worker.reportsUnaffectedRows = !action.values[allowUnaffected]
