@@ -10,6 +10,8 @@ struct MySQLScript {
     /// In nanoseconds. A server that is nearer gets one statement at a time.
     private static let minRoundTrip: Int64 = 400_000
     static let maxRows = 256
+    /// For the server's work on one text, which an edit waits for, and which goes on if the connection is lost.
+    private static let workTime: Int64 = 500_000_000
     /// Of the values. They take twice as much in the text.
     private static let maxBytes = 256 << 10
     /// Fails after a statement with a warning, since the variable takes only 0 and 1. So a changed value is not committed.
@@ -21,8 +23,8 @@ struct MySQLScript {
     private let roundTrip: Int64
     private let preparation: String
     private let execution: String
-    /// Such that the server's work takes a few round trips. More rows gain little, and are repeated if the answer is lost.
-    private var size = 4
+    /// The rows of the next text.
+    private var size = 8
 
     /// Nil if the server is near, or it or a proxy does not run such a text.
     init?(_ statement: MySQLTemplate, _ session: MySQLSession) throws(MySQLError) {
@@ -129,11 +131,8 @@ struct MySQLScript {
     }
 
     private mutating func adapt(to count: Int, of sent: Int, duration: Int64) {
-        if count < sent || duration > 6 * roundTrip {
-            size = max(2, size / 2)
-        } else if sent == size, duration < 3 * roundTrip {
-            size = min(Self.maxRows, 2 * size)
-        }
+        let fitting = Int(Int64(count) * Self.workTime / max(1, duration - roundTrip))
+        size = max(2, min(Self.maxRows, fitting, count < sent ? size / 2 : 4 * size))
     }
 }
 
