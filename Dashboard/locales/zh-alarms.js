@@ -74,7 +74,7 @@ export default {
   title_dead_letters_dropped: "有死信被丢弃",
   rows_lost: "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。",
   title_rows_lost: "有数据未能投递",
-  rows_unaffected: "许多记录的语句没有影响表中的任何行。请检查主键、ON CONFLICT 和 WHERE；如果这是预期行为，请设置 allow_unaffected。",
+  rows_unaffected: "许多记录被数据库跳过或覆盖。请检查键（不应包含写入时间）和语句的条件；如果这是预期行为，请设置 allow_unaffected。",
   title_rows_unaffected: "许多记录没有产生效果",
   redis_replication: "Redis 主节点没有可用的副本，或拒绝 WAIT，故障转移可能丢失数据。请检查副本和 WAIT 权限，或设置 wait_for_replicas: false。",
   title_redis_replication: "Redis 未复制记录",
