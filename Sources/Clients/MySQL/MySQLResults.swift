@@ -4,7 +4,7 @@ import CMariaDB
 /// the session is used again.
 package struct MySQLResults {
     package struct Result {
-        /// Nil if it is a count instead. NULL is empty.
+        /// Nil if the statement has answered with a count of rows. A NULL is an empty string.
         package var rows: [[String]]?
         package var outcome = MySQLStatement.Outcome()
     }
@@ -12,7 +12,7 @@ package struct MySQLResults {
     private static let malformedPacketCode: UInt32 = 2027
 
     private let handle: MySQLHandle
-    /// Until it is sent.
+    /// Nil once the text has been sent.
     private var sql: String?
 
     init(of sql: String, _ handle: MySQLHandle) {

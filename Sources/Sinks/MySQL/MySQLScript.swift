@@ -28,7 +28,9 @@ struct MySQLScript {
 
     /// Nil if the server is near, or it or a proxy does not run such a text.
     init?(_ statement: MySQLTemplate, _ session: MySQLSession) throws(MySQLError) {
-        guard session.roundTrip >= Self.minRoundTrip, try Self.isSupported(session) else { return nil }
+        // Of another statement, the number of results is not known.
+        let isKnown = statement.shape.table != nil || statement.shape.isCall || statement.shape.isQuery
+        guard isKnown, session.roundTrip >= Self.minRoundTrip, try Self.isSupported(session) else { return nil }
         self.statement = statement
         self.session = session
         roundTrip = session.roundTrip

@@ -14,7 +14,8 @@ struct MissingParents {
 
     /// From each row's first refusal.
     private var waits: [DeliveryID: (since: Int64, wallTime: Int64)] = [:]
-    /// Rows up to `rowTime` do not wait. It lapses without refusals, since an outage may have held up the parents too.
+    /// Rows up to `rowTime` do not wait. Each refusal extends `until`. After a time without one they wait again, since an outage
+    /// may have held up their parents too.
     private var waited: (rowTime: Int64, until: Int64)?
     private var nextCleanup = Int64.min
 

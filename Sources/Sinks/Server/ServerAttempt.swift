@@ -49,6 +49,7 @@ final class ServerAttempt {
     private var blockedStreams: Set<RowStream> = []
     /// The last refusal of a row's own target, such as an unknown topic.
     private var obstacle: DeliveryAttempt?
+    private var waitsOnlyForParents = true
 
     init(_ batch: SinkBatch, _ completion: WriteCompletion, _ history: ServerHistory, _ recorder: AttemptRecorder) {
         self.batch = batch
@@ -159,6 +160,7 @@ final class ServerAttempt {
         history.targets.note(confirmed: result.confirmed, refused: refusesAll ? result.open : blocked, of: batch)
         guard let first = result.obstructions.first else { return }
         obstacle = record(blocked, first.error)
+        if !result.obstructions.allSatisfy(\.error.lacksParent) { waitsOnlyForParents = false }
         postpone(blocked)
     }
 
@@ -258,6 +260,7 @@ final class ServerAttempt {
     private func postpone(targetOf row: Int, _ doubt: DeliveryAttempt) {
         postpone(Array(plan.pending.filter { haveSameTarget($0, row) }))
         obstacle = doubt
+        waitsOnlyForParents = false
         doubtsInARow = 0
         batch.wantsLaterRows = true
     }
@@ -297,6 +300,7 @@ final class ServerAttempt {
     private func finalOutcome() -> WriteOutcome {
         guard let obstacle else { return outcome(.delivered) }
         batch.note(obstacle)
+        batch.isWaitBounded = waitsOnlyForParents
         return outcome(.obstructed(reason: obstacle.verdict.reason ?? ""))
     }
 

@@ -6,11 +6,11 @@ import RowQueue
 /// A transaction is kept short, since it holds its locks, and small after a conflict. Where the server's latency is the limit,
 /// a transfer grows beyond the batch's default size.
 struct TransferSize {
-    /// Of a first transaction, whose duration nothing predicts.
+    /// The first transaction is small, since nothing predicts its duration.
     private static let firstRows = 100
-    /// Beyond the latency. It is less than the time for which another action waits for a lock.
+    /// How long a transaction may take beyond the latency. Another action waits longer than this for a lock.
     private static let transactionTime: Int64 = 500 * .millisecond
-    /// Of a transfer that holds no lock, and has grown.
+    /// A transfer without locks grows until it takes this long.
     private static let maxTime: Int64 = 4 * .second
     /// A transfer that is quicker gains little by exceeding the batch's default size, and more rows are repeated after a crash.
     private static let slowTime: Int64 = 250 * .millisecond

@@ -430,9 +430,10 @@ def test_a_locked_row_holds_up_only_its_client(start, client, database):
 def test_a_row_waits_for_its_parent(start):
     tables = """CREATE TABLE @_p (n int PRIMARY KEY)// INSERT INTO @_p VALUES (1), (3)//
         CREATE TABLE @ (arrival serial, n int, FOREIGN KEY (n) REFERENCES @_p (n))"""
-    cases = start(a=(tables, INSERT))
+    # The wait uses no attempts, or the row after it would fail too.
+    cases = start(a=(tables, {"sql": INSERT, "retry": {"max_attempts": 2}}))
     cases.send("a", [1, 2, 3], success=1)
-    wait_for(lambda: cases.broker.sink(sink("a"))["retried"])
+    wait_for(lambda: cases.broker.sink(sink("a"))["retried"] > 6)
     cases.sql("a", "INSERT INTO @_p VALUES (2)")
     cases.expect("a", success=3, failed=0)
     assert cases.numbers("a") == [1, 2, 3]

@@ -23,6 +23,9 @@ package final class SinkBatch {
     private(set) var remarks: [DeliveryID: RowRemark] = [:]
     /// Set by a sink: the next attempt is to have the next rows of the same order keys too, even beyond the batch's limits.
     package var wantsLaterRows = false
+    /// Set by a sink with ``Verdict/obstructed(reason:)``: the sink itself ends the wait soon. So it uses up no attempts, which
+    /// would fail the rows behind the obstructed one too.
+    package var isWaitBounded = false
     /// The action is being edited, moved or stopped. A write that takes several requests is to start no further one.
     package internal(set) var isInterrupted = false
     /// What the sink wants to know of it at its next attempt.

@@ -217,6 +217,10 @@ final class DeliveryScheduler {
             destinations.succeeded(destination, startedAt: batch.startedAt, now)
             report.failed = ((report.failed?.rows ?? 0) + delivery.openRows, reason)
             fail(delivery, cause: nil)
+        case .obstructed where exchange(&batch.isWaitBounded, with: false) && !delivery.history.isSkipped:
+            destinations.succeeded(destination, startedAt: batch.startedAt, now)
+            delivery.history = Delivery.History(successes: destination.successes, wait: .obstacle)
+            retries.add(obstructed: delivery, now)
         case .obstructed(let reason):
             destinations.succeeded(destination, startedAt: batch.startedAt, now)
             noteObstacle(of: delivery, now)

@@ -201,7 +201,7 @@ final class DeliveryRun {
         if scheduler.isPaused { return .pause }
         if scheduler.destinations.isBlocked(now) { return .breaker }
         if window.isRateLimited(now) { return .rateLimit }
-        // Without order keys, it would have no more writes at once.
+        // The sink takes no further write, so `order` is not the limit.
         if window.inflight.count >= window.sinkLimit { return sink?.limiter ?? .receiver }
         if scheduler.destinations.hasTurn { return .receiver }
         if scheduler.lanes.heldRows > 0, window.rows > 0 || scheduler.lastFailure == nil { return .order }
