@@ -184,18 +184,34 @@ def test_a_login_survives_a_silently_dropped_connection(sluice, service):
         gate.drop()
 
 
-def test_a_slow_service_decides_although_it_refuses_the_repeated_request(sluice, service):
+def test_a_wrong_password_on_a_dropped_connection_is_refused_as_such(sluice, service):
+    gate = Gate(service(lambda request: ALLOW if request["body"]["password"] == "pw" else DENY).server.server_port)
+    entry = {"mechanism": "password_based", "backend": "http", "url": f"http://{gate.address}/"}
+    broker = sluice({"authentication": [entry | {"body": {"password": "${password}"}, "request_timeout": "2s"}]})
+    refusal = connack(broker.port, username="ada", password="wrong")
+    gate.drop()
+    assert connack(broker.port, username="ada", password="wrong") == refusal != 0
+    assert alarms(broker) == []
+
+
+@pytest.mark.parametrize(
+    ("first", "second"), [(ALLOW, FAIL), (ALLOW, DENY), (ALLOW, 409), (DENY, (200, {"result": "ignore"}))]
+)
+def test_a_slow_service_decides_although_it_refuses_the_repeated_request(sluice, service, first, second):
     refused = threading.Event()
 
     def answer(_):
         if len(slow.seen) == 3:
-            refused.set()
-            return FAIL
-        return ALLOW if len(slow.seen) == 1 or refused.wait(5) else FAIL
+            # The first answer must not overtake this one.
+            threading.Timer(0.3, refused.set).start()
+            return second
+        return first if len(slow.seen) == 1 or refused.wait(5) else FAIL
 
     slow = service(answer)
     broker = sluice({"authentication": [{"mechanism": "password_based", "backend": "http", "url": slow.url}]})
-    assert [connack(broker.port, username="ada", password="pw") for _ in range(2)] == [0, 0]
+    prompt, delayed = (connack(broker.port, username="ada", password="pw") for _ in range(2))
+    assert delayed == prompt
+    assert (delayed == 0) == (first == ALLOW)
 
 
 def test_a_service_whose_answer_is_no_decision_is_failing(sluice, client, service):

@@ -53,7 +53,7 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
     /// For a second attempt, which does not wait for its turn: a connection that has worked after `time`, or a new one.
     func lease(usedAfter time: Int64, deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> Lease {
         if let lease = monitor.withLock({ takeIdle(usedAfter: time) }) { return lease }
-        let connection = try server.connect(deadline: deadline, isOnlyOne: keepsWaiting)
+        let connection = try server.connect(deadline: deadline, keepsWaiting: keepsWaiting)
         monitor.withLock { leased += 1 }
         return Lease(connection: connection, lastUse: nil)
     }
@@ -117,6 +117,7 @@ final class ConnectionPool<Server: Database>: @unchecked Sendable {
     /// - Returns: nil if the caller is to wait: the server is at its limit, or other connections are open.
     private func connect(_ deadline: Int64) throws(DatabaseError) -> Connection? {
         do throws(DatabaseError) {
+            // If connections are open, the caller waits for those rather than for a pooler.
             let connection = try server.connect(deadline: deadline) { monitor.withLock { !hasConnections } }
             monitor.withLock {
                 leased += 1

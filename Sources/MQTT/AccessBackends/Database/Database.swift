@@ -20,8 +20,8 @@ protocol Database: Sendable {
     /// Whether a connection to one can stand for a connection to the other.
     func connects(like other: Self) -> Bool
     /// Blocks until the deadline at most, in monotonic milliseconds.
-    /// - Parameter isOnlyOne: whether the pool has no other connection that the caller could wait for.
-    func connect(deadline: Int64, isOnlyOne: () -> Bool) throws(DatabaseError) -> Query.Connection
+    /// - Parameter keepsWaiting: asked while a pooler has no free connection to the server; false ends the attempt.
+    func connect(deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> Query.Connection
 }
 
 extension Database {

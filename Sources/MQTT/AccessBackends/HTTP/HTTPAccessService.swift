@@ -35,7 +35,7 @@ final class HTTPAccessService: Sendable {
         clientCertificateFile = tls.certificateFile(forURL: settings.url)
         client = try HTTPRequestQueue(
             url: settings.url, posts: settings.method == .post, limit: settings.poolSize,
-            timeout: settings.timeout.inMilliseconds, tls: tls)
+            timeout: settings.timeout.inMilliseconds, tls: tls, isPositive: { (try? $0.verdict().verdict) == .allow })
         health = SourceHealth(failure, lines: resources.lines)
         lines = resources.lines
         self.undecided = undecided

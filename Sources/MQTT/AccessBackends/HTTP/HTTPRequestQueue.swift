@@ -74,6 +74,7 @@ final class HTTPRequestQueue: @unchecked Sendable {
     private let pendingCount = Atomic<Int>(0)
     private let limit: Int
     private let timeout: Int64
+    private let isPositive: @Sendable (Answer) -> Bool
     private let connector: HTTPConnector
     private var options = HTTPTransfer.Options()
     private var queue = Turns<Pending>()
@@ -84,6 +85,9 @@ final class HTTPRequestQueue: @unchecked Sendable {
     /// The second attempt of a slot's request.
     private var repetition: (slot: Slot, transfer: HTTPTransfer)?
     private var spareTransfer: HTTPTransfer?
+    /// The negative answers to second attempts, while the first attempts continue. Those may be their cause, for example
+    /// by using up a one-time password.
+    private var held: [(slot: Slot, answer: Answer, until: Int64)] = []
     /// When the last request has ended, in monotonic milliseconds.
     private var lastUse: Int64 = 0
 
@@ -91,7 +95,12 @@ final class HTTPRequestQueue: @unchecked Sendable {
     ///   - url: any URL of the service; only its scheme, host and port are used.
     ///   - limit: requests in flight.
     ///   - timeout: milliseconds for each.
-    init(url: String, posts: Bool, limit: Int, timeout: Int64, tls: ClientTLSSettings) throws(AccessFailure) {
+    ///   - isPositive: whether the answer to a repeated request counts without waiting for the first attempt.
+    init(
+        url: String, posts: Bool, limit: Int, timeout: Int64, tls: ClientTLSSettings,
+        isPositive: @escaping @Sendable (Answer) -> Bool
+    ) throws(AccessFailure) {
+        self.isPositive = isPositive
         self.limit = limit
         self.timeout = timeout
         overdue = OverdueRequests(timeout: timeout)
@@ -139,12 +148,14 @@ final class HTTPRequestQueue: @unchecked Sendable {
 
     private func run() {
         while !drainInbox() {
+            for (slot, answer, until) in held where until <= MonotonicClock.milliseconds { abandon(slot, for: answer) }
             startQueued()
             repeatOverdue()
             let expiry = queue.isEmpty ? nil : MonotonicClock.milliseconds + Self.expiryInterval
-            let next = [expiry, repetition == nil ? overdue.nextTime : nil].compactMap { $0 }.min()
-            loop.run(until: next.map { $0 * 1_000_000 } ?? .max)
+            let next = [expiry, repetition == nil ? overdue.nextTime : nil].compactMap { $0 } + held.map(\.until)
+            loop.run(until: next.min().map { $0 * 1_000_000 } ?? .max)
         }
+        held = []
         for slot in slots { complete(slot, .failure(.stopping)) }
         while let pending = queue.popFirst() { finish(pending, .failure(.stopping)) }
         (slots, idleSlots, spareTransfer) = ([], [], nil)
@@ -176,7 +187,8 @@ final class HTTPRequestQueue: @unchecked Sendable {
             lastExpiry = now
             for expired in queue.removeAll(where: { $0.deadline <= now }) { finish(expired, .failure(.timedOut)) }
         }
-        while slots.count - idleSlots.count < limit, let pending = queue.popFirst() {
+        // Dropped connections must not occupy all slots while their answers are held.
+        while slots.count - idleSlots.count < limit + min(1, held.count), let pending = queue.popFirst() {
             if pending.deadline <= now { finish(pending, .failure(.timedOut)) } else { start(pending, now) }
         }
     }
@@ -222,13 +234,19 @@ final class HTTPRequestQueue: @unchecked Sendable {
         spareTransfer = try? HTTPTransfer(connector, options)
         spareTransfer?.completion = { [unowned self] response in
             // A busy service may refuse the second request, and still answer the first.
-            guard let slot = repetition.take()?.slot, case .success(let answer) = Self.result(response),
-                answer.status < 500, answer.status != 429
+            guard let slot = repetition.take()?.slot, let deadline = slot.pending?.deadline,
+                case .success(let answer) = Self.result(response), answer.status < 500, answer.status != 429
             else { return }
-            slot.transfer.cancel(retiresConnections: true)
-            complete(slot, .success(answer))
+            if isPositive(answer) { return abandon(slot, for: answer) }
+            held.append((slot, answer, deadline - timeout / 20))
         }
         return spareTransfer
+    }
+
+    /// Ends the first attempt with the answer to the second.
+    private func abandon(_ slot: Slot, for answer: Answer) {
+        slot.transfer.cancel(retiresConnections: true)
+        complete(slot, .success(answer))
     }
 
     private func makeSlot() -> Slot? {
@@ -242,13 +260,14 @@ final class HTTPRequestQueue: @unchecked Sendable {
     private func complete(_ slot: Slot, _ result: Result<Answer, Failure>) {
         guard let pending = slot.pending.take() else { return }
         overdue.remove(slot)
+        let heldAnswer = held.firstIndex { $0.slot === slot }.map { held.remove(at: $0).answer }
         if repetition?.slot === slot { repetition.take()?.transfer.cancel() }
         lastUse = MonotonicClock.milliseconds
         // The body holds a password.
         if let start = slot.body.bytes.baseAddress { explicit_bzero(.init(mutating: start), slot.body.count) }
         slot.body.removeAll()
         idleSlots.append(slot)
-        finish(pending, result)
+        finish(pending, result.flatMapError { failure in heldAnswer.map { .success($0) } ?? .failure(failure) })
     }
 
     /// An incomplete response is a failure, whatever its status: the decision is in the body.

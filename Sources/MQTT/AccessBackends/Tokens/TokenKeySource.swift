@@ -44,7 +44,10 @@ final class TokenKeySource: Sendable {
             if place.hasPrefix("http://") || place.hasPrefix("https://") {
                 let request = HTTPRequestQueue.Request(url: place, headers: try Self.headers(settings))
                 origin = .url(
-                    request, try HTTPRequestQueue(url: place, posts: false, limit: 1, timeout: 5000, tls: settings.tls))
+                    request,
+                    try HTTPRequestQueue(url: place, posts: false, limit: 1, timeout: 5000, tls: settings.tls) {
+                        $0.status == 200
+                    })
             } else {
                 origin = .file(place)
                 state.keys = try Self.readSet(place)

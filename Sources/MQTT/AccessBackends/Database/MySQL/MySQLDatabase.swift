@@ -9,7 +9,7 @@ extension MySQLServer: Database {
     static let source = AccessSource.mysql
     static let title = "MySQL"
 
-    func connect(deadline: Int64, isOnlyOne: () -> Bool) throws(DatabaseError) -> MySQLConnection {
+    func connect(deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> MySQLConnection {
         do { return try MySQLConnection(self, deadline: deadline) } catch { throw DatabaseError(error) }
     }
 }

@@ -16,13 +16,13 @@ extension PostgreSQLServer: Database {
     static func isSuperuser(_ value: String) -> Bool { value == "t" || value == "true" || Int(value) ?? 0 != 0 }
 
     /// A connection that no server answers is dropped as soon as another one works.
-    func connect(deadline: Int64, isOnlyOne: () -> Bool) throws(DatabaseError) -> PostgreSQLConnection {
+    func connect(deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> PostgreSQLConnection {
         do throws(PostgreSQLError) {
             let start = MonotonicClock.milliseconds
             let connection = try PostgreSQLConnection(self, deadline: deadline)
             // Connecting takes several round trips, so a slow link is not taken for a full pool.
             let interval = max(Self.minServerWait, MonotonicClock.milliseconds - start)
-            if try connection.awaitServer(deadline: deadline, interval: interval, keepsWaiting: isOnlyOne) {
+            if try connection.awaitServer(deadline: deadline, interval: interval, keepsWaiting: keepsWaiting) {
                 return connection
             }
         } catch { throw DatabaseError(error) }

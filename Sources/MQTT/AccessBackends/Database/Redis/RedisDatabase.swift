@@ -12,7 +12,7 @@ extension RedisServer: Database {
     static let title = "Redis"
     static let onlyAllows = true
 
-    func connect(deadline: Int64, isOnlyOne: () -> Bool) throws(DatabaseError) -> RedisConnection {
+    func connect(deadline: Int64, keepsWaiting: () -> Bool) throws(DatabaseError) -> RedisConnection {
         do { return try RedisConnection(self, deadline: deadline) } catch { throw DatabaseError(error) }
     }
 }
