@@ -60,6 +60,39 @@ import Testing
         #expect(bridge.check() == 3)
     }
 
+    @Test func `a message that does not return releases the equal messages of other topics too`() {
+        let bridge = Bridge()
+        bridge.send(to: "other")
+        #expect(bridge.receive(from: "other") == 0)
+        bridge.send()
+        #expect(bridge.check() == 1)
+    }
+
+    @Test(arguments: [(["t"], 20, 5), (["t"], 1, 16), (["a", "b", "c", "d", "e"], 20, 5)])
+    func `echoes are skipped again after late ones`(lateTopics: [String], payloads: Int, duplicates: Int) {
+        let bridge = Bridge()
+        for topic in lateTopics { bridge.send(to: topic) }
+        #expect(bridge.check() == 0)
+        let received = (0..<20).map { number in
+            bridge.send("\(number % payloads)")
+            return bridge.receive("\(number % payloads)")
+        }
+        #expect(received == (0..<20).map { $0 < duplicates ? 1 : 0 })
+    }
+
+    @Test(arguments: [10, 1000] as [Int64])
+    func `coincidences on a silent topic hide no message, and cause no ping`(interval: Int64) {
+        let bridge = Bridge()
+        bridge.send()
+        #expect(bridge.check() == 0)
+        for number in 1...100 {
+            bridge.now += interval
+            bridge.send("\(number)")
+            if number % 5 != 0 { #expect(bridge.receive("\(number)") == 1) }
+            #expect(bridge.check() == nil)
+        }
+    }
+
     @Test func `a busy connection is judged by time`() {
         let bridge = Bridge()
         bridge.send(times: 2)

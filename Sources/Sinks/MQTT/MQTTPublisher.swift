@@ -71,11 +71,13 @@ final class MQTTPublisher: @unchecked Sendable {
     var client: BackgroundClient { own.client }
     /// See ``Sink/idleState``. Any thread.
     var idleState: QueueHealth.Connection? {
-        guard action.connector.connect.will != nil, !isInOutage else { return mailbox.outage.withLock { $0 } }
-        return sessions?.session(of: action)?.state ?? .connecting
+        let followsSession = action.connector.connect.will != nil && !isInOutage
+        let state = followsSession ? sessions?.session(of: action)?.state : mailbox.stateSinceOutage.withLock { $0 }
+        // Unlike nil, it makes the worker ask again.
+        return state ?? .connecting
     }
     /// Its broker has stopped answering, so it reconnects even without rows.
-    var isInOutage: Bool { mailbox.outage.withLock { $0.reason != nil } }
+    var isInOutage: Bool { mailbox.stateSinceOutage.withLock { $0?.reason != nil } }
     var hasTransfer: Bool { transfer != nil }
     var awaitsAnswers: Bool { inflight > 0 || !unconfirmed.isEmpty }
 
@@ -126,10 +128,10 @@ final class MQTTPublisher: @unchecked Sendable {
 
     // MARK: The connection
 
-    func noteOutage(_ reason: String) { mailbox.outage.withLock { $0 = .disconnected(reason: reason) } }
+    func noteOutage(_ reason: String) { mailbox.stateSinceOutage.withLock { $0 = .disconnected(reason: reason) } }
 
     func connectionAccepted() {
-        if isInOutage { mailbox.outage.withLock { $0 = .connected } }
+        if isInOutage { mailbox.stateSinceOutage.withLock { $0 = .connected } }
         mailbox.isConnected.store(true, ordering: .relaxed)
         mailbox.progress.add(1, ordering: .relaxed)
     }

@@ -13,8 +13,8 @@ final class MQTTWriter: ServerConnection {
         let progress = Atomic(0)
         /// See ``PublishWindow/lacksQoS2``.
         let lacksQoS2 = Atomic(false)
-        /// `connecting` until the broker first fails to answer a ping, which leaves the action's state to its deliveries.
-        let outage = Mutex(QueueHealth.Connection.connecting)
+        /// Nil until the broker first fails to answer a ping.
+        let stateSinceOutage = Mutex<QueueHealth.Connection?>(nil)
         /// That of its session.
         let client = Mutex<BackgroundClient?>(nil)
 

@@ -6,6 +6,7 @@ import RowQueue
 ///
 /// A broker that accepts the bridge flag may still return the messages, and only its behaviour tells. So a ping follows the
 /// confirmed messages. If its answer arrives while the broker has nothing in flight, those that are missing will not return.
+/// An echo may still have been late, so an ``EchoStreak`` can revise that verdict.
 struct OwnMessages {
     private struct Key: Hashable {
         let topic: UInt64
@@ -42,6 +43,8 @@ struct OwnMessages {
     private var isChecking = false
     private var returned: Set<Key> = []
     private var silentTopics: Set<UInt64> = []
+    /// Of the messages that are not expected to return: one for each silent topic, and one under nil for all other topics.
+    private var streaks: [UInt64?: EchoStreak] = [:]
     /// The recent packets that were taken for echoes without proof.
     private var withheld: [(topic: UInt64, time: Int64, packet: [UInt8])] = []
     private var withheldBytes = 0
@@ -54,9 +57,10 @@ struct OwnMessages {
     private var hasNoLocal: Bool { !isCertain && silentTopics.count * Self.silenceWeight > Self.proof }
 
     mutating func add(topic: Bytes, payload: Bytes, now: Int64) {
-        guard !hasNoLocal else { return }
-        let key = Key(topic: topic, payload: payload)
-        guard expectsEchoes || !silentTopics.contains(key.topic) else { return }
+        var key: Key { Key(topic: topic, payload: payload) }
+        if !expectsEchoes, case let silent = silentTopic(topic), silent != nil || hasNoLocal {
+            return streaks[silent, default: EchoStreak()].noteSent(key.message, now: now)
+        }
         if isEmpty {
             periodStart = now
             _ = takeWithheld { _, time in now - time > Self.withholdTime }
@@ -72,6 +76,13 @@ struct OwnMessages {
     mutating func remove(
         topic: Bytes, payload: Bytes, identifier: UInt16, isDuplicate: Bool, now: Int64, packet: () -> [UInt8]?
     ) -> Bool {
+        if !expectsEchoes, case let silent = silentTopic(topic),
+            streaks[silent]?.noteReceived(Key(topic: topic, payload: payload).message, now: now) == true
+        {
+            // The streak is no proof, so the next message that is missing restores the verdict.
+            (silentTopics, streaks) = ([], [:])
+            return false
+        }
         let earlier = lastEchoes.removeValue(forKey: identifier)
         guard !isEmpty || isDuplicate else { return false }
         let key = Key(topic: topic, payload: payload)
@@ -89,6 +100,12 @@ struct OwnMessages {
         }
         if identifier != 0 { lastEchoes[identifier] = key }
         return true
+    }
+
+    /// - Returns: the topic's hash; nil unless it is silent.
+    private func silentTopic(_ topic: Bytes) -> UInt64? {
+        let hash = stableHash(topic)
+        return silentTopics.contains(hash) ? hash : nil
     }
 
     /// After an interruption the newer ones go first, so that they are not blamed for an equal message that was lost.
@@ -140,14 +157,14 @@ struct OwnMessages {
     private mutating func settle() -> [[UInt8]] {
         let missing = exchange(&older, with: [:])
         isChecking = false
-        // After so many echoes, the broker's queue has overflowed.
-        guard !exchange(&isInterrupted, with: false), !missing.isEmpty, !isCertain,
-            withheld.count < Self.maxWithheld.count
-        else { return [] }
+        guard !exchange(&isInterrupted, with: false), !missing.isEmpty, !isCertain else { return [] }
+        // So many matches are echoes, not coincidences. The broker has dropped the missing ones, probably from a full queue.
+        guard withheld.count < Self.maxWithheld.count else { return [] }
         let topics = Set(missing.keys.lazy.map(\.topic))
         silentTopics.formUnion(topics.prefix(Self.proof))
         returned = returned.filter { !topics.contains($0.topic) }
-        return takeWithheld { topic, _ in topics.contains(topic) }
+        let doubtsAllEchoes = !expectsEchoes
+        return takeWithheld { topic, _ in doubtsAllEchoes || topics.contains(topic) }
     }
 
     private mutating func beginPeriod(_ now: Int64) {
