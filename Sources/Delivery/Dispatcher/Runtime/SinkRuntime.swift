@@ -228,7 +228,7 @@ package final class SinkRuntime: Sendable {
         queues.beginStop()
         for handle in handles { handle.control.order { $0.stopAt = deadline } }
         return handles.map { handle in
-            while handle.control.lostRows == nil, runtime.nanoseconds - .second < deadline {
+            while !handle.control.hasFinished.load(ordering: .acquiring), runtime.nanoseconds - .second < deadline {
                 runtime.sleep(milliseconds: 1)
             }
             if let lost = handle.control.lostRows { return (handle.name, lost) }

@@ -2,6 +2,7 @@ import Buffers
 import Logging
 import RowQueue
 import Storage
+import Synchronization
 
 /// Delivers one queue's rows, through all edits of its action and all changes of its lease. [ADR-0037]
 ///
@@ -259,6 +260,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         guard hasEnded else { return now }
         takeDrops(for: nil, now)
         reporter.finish(lost: control.lostRows ?? 0)
+        control.hasFinished.store(true, ordering: .releasing)
         return nil
     }
 

@@ -66,6 +66,8 @@ final class WorkerControl: QueueReader {
     var report: Report { state.withLock { $0.report } }
     var controls: (any Sendable)? { state.withLock { $0.controls } }
     var lostRows: Int? { state.withLock { $0.lostRows } }
+    /// Set when the worker has ended and has logged that. A stopping node exits afterwards.
+    let hasFinished = Atomic(false)
 
     // MARK: Orders
 
