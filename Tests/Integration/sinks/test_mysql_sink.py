@@ -46,11 +46,11 @@ class Cases:
     """One node with a rule for each name, on the topic of that name. A case is (schema, action), where `@` stands for a
     table of its own, and `//` ends a statement of the schema."""
 
-    def __init__(self, sluice, client, database, cases, environment, keys):
+    def __init__(self, sluice, client, database, cases, environment=None, keys=None):
         self.database, self.prefix, rules = database, unique("t").replace("-", "_"), {}
         database.sql("DELIMITER //\n" + "".join(f"{self.named(name, case[0])}//\n" for name, case in cases.items()))
         for name, (_, action) in cases.items():
-            action = database.keys | keys | ({"sql": action} if isinstance(action, str) else action)
+            action = database.keys | (keys or {}) | ({"sql": action} if isinstance(action, str) else action)
             action = merge(FAST, action | {"sql": self.named(name, action["sql"])})
             rules[name] = {"sql": f'SELECT * FROM "{name}"', "actions": [{"mysql": action}]}
         self.rules = to_yaml({"version": 1, "rules": rules})

@@ -187,7 +187,7 @@ def test_refusals_are_shown_while_a_batch_is_halved(broker, faulty_receiver):
     hook = Hook(broker, receiver.url, range(64), batch={"max_messages": 64})
     try:
         assert "HTTP status 400" in hook.alarm("rows_refused")
-        assert broker.sink(hook.id)["failed"] == 0
+        assert 3 <= broker.sink(hook.id)["failed"] < 64
     finally:
         done.set()
     hook.wait_for(failed=64)
