@@ -1,3 +1,4 @@
+import Dispatch
 import Dispatcher
 import RowQueue
 import RuleEngine
@@ -47,6 +48,13 @@ import Testing
             }
         }
 
+        /// Keeps the last arrival of each row.
+        func forgetEarlyArrivals() {
+            stored.withLock { all in
+                all = all.indices.filter { i in !all[(i + 1)...].contains { $0.n == all[i].n } }.map { all[$0] }
+            }
+        }
+
         func expect(_ numbers: [Int], _ shape: Shape) {
             let marks = stored.withLock { $0 }
             #expect(marks.map(\.n).sorted() == numbers)
@@ -77,7 +85,8 @@ import Testing
         service.isDown.store(false, ordering: .relaxed)
         await rig.settle()
         // A witness may be the first request after the recovery.
-        service.expect(Array(0..<200), Shape(order: .none))
+        service.forgetEarlyArrivals()
+        service.expect(Array(0..<200), shape)
         #expect(rig.worker.status().state == .connected)
         rig.drain()
     }
@@ -109,10 +118,66 @@ import Testing
         defer { receiver.stop() }
         let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: shape.worker))
         try shape.send(0..<80, to: rig)
+        var end = 80
+        if shape.batch > 1, !shape.order.isOrdered {
+            // All good rows may arrive before the bad ones are sent alone, which looks like an outage until another comes.
+            await eventually(60, "an outcome") {
+                rig.counters.failed == bad.count || rig.worker.status().state.reason != nil
+            }
+            try shape.send(80..<81, to: rig)
+            end = 81
+        }
         await rig.settle()
-        service.expect((0..<80).filter { !bad.contains($0) }, shape)
+        service.expect((0..<end).filter { !bad.contains($0) }, shape)
         #expect(rig.counters.failed == bad.count)
         #expect(rig.worker.status().state == .connected)
+        rig.drain()
+    }
+
+    @Test func `a bad row does not cost its batch in an outage that follows`() async throws {
+        let service = Service()
+        let isOver = Atomic(false)
+        let receiver = try service.start { mark in
+            mark.n == 90 || !isOver.load(ordering: .relaxed) && service.stored.withLock { !$0.isEmpty }
+        }
+        defer { receiver.stop() }
+        var worker = Shape(batch: 100).worker
+        worker.batch.maxWait = .seconds(1)
+        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: worker))
+        try Shape().send(0..<100, to: rig)
+        _ = await awaitPause(rig)
+        #expect(rig.counters.failed == 0)
+        isOver.store(true, ordering: .relaxed)
+        await rig.settle()
+        service.forgetEarlyArrivals()
+        service.expect((0..<100).filter { $0 != 90 }, Shape())
+        rig.drain()
+    }
+
+    /// The outage lasts for a number of requests. Rows 1 and 2 are the witnesses, in the second and the fourth.
+    @Test(arguments: [
+        (1, false, [1, 0, 1, 2, 3]), (2, false, [0, 1, 2, 3]), (3, false, [2, 0, 1, 2, 3]), (4, false, [0, 1, 2, 3]),
+        (1, true, [1, 2, 3]), (3, true, [2, 1, 2, 3]),
+    ])
+    func `a witness is sent again if it has overtaken an accepted row`(outage: Int, isFirstBad: Bool, arrivals: [Int])
+        async throws
+    {
+        let service = Service()
+        let requests = Atomic(0)
+        let isQueued = DispatchGroup()
+        isQueued.enter()
+        let receiver = try service.start { mark in
+            isQueued.wait()
+            let number = requests.add(1, ordering: .relaxed).oldValue
+            return mark.n != 9 && (number <= outage || isFirstBad && mark.n == 0)
+        }
+        defer { receiver.stop() }
+        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: .quick))
+        for number in [9, 0, 1, 2, 3] { try rig.send("c", number) }
+        isQueued.leave()
+        await rig.settle()
+        #expect(service.stored.withLock { $0.map(\.n) } == [9] + arrivals)
+        #expect((rig.counters.success, rig.counters.failed) == (isFirstBad ? (4, 1) : (5, 0)))
         rig.drain()
     }
 

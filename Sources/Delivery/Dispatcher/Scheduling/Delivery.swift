@@ -29,9 +29,11 @@ final class Delivery {
 
     struct Witness {
         let row: QueuedRow
+        /// When the batch's own rows were refused.
         let dueAt: Int64
-        /// Of the batch's own rows, like the next.
+        /// The number of attempts that the batch's own rows have had.
         let attempt: Int
+        /// The last of those attempts.
         let last: DeliveryAttempt?
     }
 

@@ -177,7 +177,7 @@ final class DeliveryScheduler {
         guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
         let destination = land(delivery)
         if delivery.witness != nil { return completeWitness(of: delivery, at: destination, outcome.verdict, now) }
-        if outcome.verdict.fault == nil { routes.noteAnswer(to: batch, rows: delivery.rows, now) }
+        if outcome.verdict.fault == nil { routes.noteAnswer(to: delivery, outcome.verdict, now) }
         if exchange(&delivery.history.isLeading, with: false) {
             destination.declines.leadEnded(startedAt: batch.startedAt, now)
         }
@@ -305,8 +305,7 @@ final class DeliveryScheduler {
         let batch = delivery.batch
         var report = Report(hasDelivered: verdict == .delivered, startedAt: batch.startedAt)
         routes.endWitness(of: delivery, at: destination, verdict, now) { row in
-            guard let reason = verdict.reason else { return ledger.deliver(row.frame, of: batch) }
-            report.failed = (1, reason)
+            report.failed = (1, verdict.reason ?? "")
             fail(row.frame, cause: nil, of: batch)
         }
         report.isBreakerOpen = !destination.breaker.isClosed
@@ -420,6 +419,7 @@ final class DeliveryScheduler {
     }
 
     private func fail(_ delivery: Delivery, cause: String?) {
+        routes.endArrivedWitnesses(behind: delivery)
         end(delivery) { fail($0, cause: cause, of: delivery.batch) }
     }
 

@@ -3,7 +3,8 @@ import RowQueue
 /// Tells whether a response such as 404 concerns its rows or the route that all rows share. Pure: times are parameters, in
 /// monotonic nanoseconds. [ADR-0037]
 ///
-/// A row is at fault if the receiver has refused it, then accepted another request, and then refused it again.
+/// A row is at fault if the receiver has refused it alone, then accepted another request, and then refused it again. The
+/// refusal of its batch is no evidence against it, since any other row may have caused that.
 struct RouteEvidence {
     private struct Refusal {
         let firstAt: Int64
@@ -13,17 +14,19 @@ struct RouteEvidence {
 
     /// Refusals of several rows for so long are an outage.
     private static let outageTime: Int64 = 2 * .second
-    /// The rows between two accepted requests that are blamed without having failed alone twice.
+    /// After so many rows at fault in a row, the receiver is taken to refuse their order key, such as an unknown device.
+    private static let refusedKeyRows = 3
+    /// The rows of such keys that may be blamed at their first refusal, between two accepted requests.
     private static let maxPresumed = 100
-    /// Beyond it all are forgotten, and noted again at their next refusal.
+    /// Limits the memory. When it is reached, the evidence is discarded and gathered again.
     private static let maxRefusals = 1 << 16
 
     /// When the latest accepted request began.
     private(set) var acceptedAt = Int64.min
     private var newestAccepted: (queuedAt: Int64, orderKey: UInt64) = (.min, 0)
     private var refusals: [DeliveryID: Refusal] = [:]
-    /// The order keys whose latest row was at fault, such as that of a device that the receiver does not know.
-    private var refusedKeys: Set<UInt64> = []
+    /// By order key, the rows that were at fault since its last accepted one.
+    private var faults: [UInt64: Int] = [:]
     /// The rows that were first refused since the last accepted request.
     private var streak: (rows: Int, since: Int64) = (0, .min)
     private var presumed = 0
@@ -56,18 +59,18 @@ struct RouteEvidence {
         if let last = rows.last, last.queuedAt > newestAccepted.queuedAt {
             newestAccepted = (last.queuedAt, last.frame.header.orderKey)
         }
-        guard !refusals.isEmpty || !refusedKeys.isEmpty else { return }
+        guard !refusals.isEmpty || !faults.isEmpty else { return }
         for row in rows {
-            refusedKeys.remove(row.frame.header.orderKey)
+            faults[row.frame.header.orderKey] = nil
             // A row that was refused alone shows a recovery, so the refusals until then say nothing about their rows.
             if refusals.removeValue(forKey: row.frame.id)?.aloneAt != nil { return forget() }
         }
     }
 
     mutating func noteRefusal(of rows: [QueuedRow], _ now: Int64) {
-        if refusals.count + refusedKeys.count >= Self.maxRefusals { forget() }
+        if refusals.count + faults.count >= Self.maxRefusals { forget() }
         for row in rows {
-            // The refusal of its batch has not sufficed to blame it, so it needs evidence of its own.
+            // A row that was refused only in a batch, before the last accepted request, starts anew.
             if let known = refusals[row.frame.id], known.aloneAt != nil || known.firstAt > acceptedAt { continue }
             refusals[row.frame.id] = Refusal(firstAt: now)
             streak = (streak.rows + 1, streak.rows == 0 ? now : streak.since)
@@ -77,27 +80,30 @@ struct RouteEvidence {
 
     /// Judges a refusal before it is noted. A single row that is at fault is forgotten.
     /// - Parameter acceptedAt: as it was when the request began.
-    /// - Returns: whether one of the rows is at fault.
+    /// - Returns: whether the row is at fault, or probably one of the batch's rows.
     mutating func blames(_ rows: [QueuedRow], acceptedAt: Int64, hasKeys: Bool, _ now: Int64) -> Bool {
         let (row, key) = (rows[0], rows[0].frame.header.orderKey)
         let refusal = refusals[row.frame.id]
         let hasEvidence = refusal.map { $0.firstAt <= acceptedAt } ?? false
-        let isProven = hasEvidence && refusal?.aloneAt != nil
-        let isOvertaken =
-            refusedKeys.contains(key) && newestAccepted.orderKey != key && newestAccepted.queuedAt > row.queuedAt
-        let isPresumed = !isProven && (hasEvidence || isOvertaken) && presumed < Self.maxPresumed
-        guard rows.count == 1 else { return isProven || isPresumed }
-        guard isProven || isPresumed || !suggestsOutage && now - (refusal?.firstAt ?? now) >= timeout else {
-            return false
+        let isPresumed =
+            faults[key, default: 0] >= Self.refusedKeyRows && presumed < Self.maxPresumed
+            && newestAccepted.orderKey != key && newestAccepted.queuedAt > row.queuedAt
+        guard rows.count == 1 else { return hasEvidence || isPresumed }
+        if hasEvidence, refusal?.aloneAt != nil {
+            if hasKeys { faults[key, default: 0] += 1 }
+        } else if isPresumed {
+            presumed += 1
+        } else {
+            guard let refusal, refusal.aloneAt != nil, !suggestsOutage, now - refusal.firstAt >= timeout else {
+                return false
+            }
         }
-        if isPresumed { presumed += 1 }
-        if hasEvidence, hasKeys { refusedKeys.insert(key) }
         refusals[row.frame.id] = nil
         return true
     }
 
     private mutating func forget() {
         refusals = [:]
-        refusedKeys = []
+        faults = [:]
     }
 }

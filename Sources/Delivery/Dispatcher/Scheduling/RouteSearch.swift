@@ -1,9 +1,11 @@
+import RowQueue
+
 /// Gathers ``RouteEvidence`` for requests that end as ``Verdict/Fault/undecided``, and schedules their retries. Confined to the
 /// worker's thread. [ADR-0037]
 ///
 /// Other rows give the evidence. If order holds them all back, a refused batch sends one of them in its own place, as a
-/// *witness*. A witness overtakes rows if the receiver recovers just before it, so witnesses get a small share of the time.
-/// When refused requests have used up that share, the circuit breaker opens.
+/// *witness*. A witness overtakes rows if the receiver recovers just before it. So each follows directly on a refusal of the
+/// batch, and all but the first two are spaced out. A witness that has overtaken an accepted row is sent again in its turn.
 final class RouteSearch {
     enum Decision {
         case fail
@@ -13,10 +15,16 @@ final class RouteSearch {
         case wait
     }
 
-    /// A refused witness costs at least a second, and another refused request less. So much may be spent ahead of time.
-    private static let maxDebt: Int64 = 32 * .second
-    /// A witness costs this multiple of the time that it takes.
-    private static let witnessCostFactor: Int64 = 20
+    /// After an accepted request, so many witnesses are sent without a delay.
+    private static let promptWitnesses = 2
+    /// The pause after those, in which a short outage ends.
+    private static let firstWitnessPause: Int64 = 3 * .second
+    /// The shortest pause after each later witness.
+    private static let witnessPause: Int64 = .second / 4
+    /// A pause is also at least this multiple of the time that the witness took.
+    private static let witnessPauseFactor: Int64 = 20
+    /// How far ``pacedUntil`` may be in the future before the breaker holds requests back. This allows a burst.
+    private static let burstTime: Int64 = 32 * .second
     /// The rows behind a batch among which a witness is chosen.
     private static let maxDepth = 4096
 
@@ -26,8 +34,15 @@ final class RouteSearch {
     private let lanes: RowLanes
     private let destinations: Destinations
     private let retries: RetryQueue
-    /// When the refused requests so far are paid for.
-    private var paidAt = Int64.min
+    /// When the refused requests so far would end if they were sent at the steady rate: 8 a second, or 2 as probes.
+    private var pacedUntil = Int64.min
+    /// The witnesses since the last accepted request.
+    private var witnesses = 0
+    private var nextWitnessAt = Int64.min
+    /// The batch that had the last of them. Only its retries are brought forward for the next one.
+    private var searcher: Delivery?
+    /// By lane, the accepted witnesses that have overtaken no accepted row so far, with their requests. They stay in the lane.
+    private var arrived: [UInt64: [DeliveryID: SinkBatch]] = [:]
     /// When the breaker last opened, or a request was accepted. A witness that was due then is not sent.
     private var interruptedAt = Int64.min
 
@@ -40,12 +55,14 @@ final class RouteSearch {
         self.retries = retries
     }
 
-    /// The request has had a final outcome.
-    func noteAnswer(to batch: SinkBatch, rows: [QueuedRow], _ now: Int64) {
-        guard settings.batchesAreRequests, batch.lastAttempt?.wasSent == true else { return }
-        evidence.noteAccepted(rows, startedAt: batch.startedAt)
-        paidAt = .min
-        interruptedAt = now
+    /// The batch's request has had a final outcome.
+    func noteAnswer(to delivery: Delivery, _ verdict: Verdict, _ now: Int64) {
+        guard settings.batchesAreRequests, delivery.batch.lastAttempt?.wasSent == true else { return }
+        evidence.noteAccepted(delivery.witness.map { [$0.row] } ?? delivery.rows, startedAt: delivery.batch.startedAt)
+        (pacedUntil, interruptedAt) = (.min, now)
+        (witnesses, nextWitnessAt, searcher) = (0, .min, nil)
+        guard !arrived.isEmpty, verdict == .delivered, delivery.witness == nil else { return }
+        for lane in lanes.lanes(of: delivery) { arrived[lane.key] = nil }
     }
 
     func decide(on delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64) -> Decision {
@@ -59,14 +76,32 @@ final class RouteSearch {
         if delivery.history.isSkipped { return .fail }
         evidence.noteRefusal(of: rows, now)
         let goesOn = pace(destination, after: verdict, now)
-        if goesOn { charge(.second / (destination.breaker.isClosed ? 8 : 2), now) }
+        // The requests for a few rows are not limited, since `RouteEvidence.timeout` ends them.
+        if goesOn, evidence.suggestsOutage {
+            pacedUntil = max(pacedUntil, now) + .second / (destination.breaker.isClosed ? 8 : 2)
+        }
         // The receiver could not recognise the parts of a batch that it has stored.
         if goesOn, rows.count > 1, !delivery.history.mayBeStored { return .split(1) }
-        retry(delivery, withWitness: goesOn && witness(for: delivery, at: destination) != nil, now)
+        if goesOn, nextWitnessAt <= now, witness(for: delivery, at: destination) != nil {
+            scheduleWitness(for: delivery, now)
+        } else {
+            retry(delivery, at: destination, now)
+        }
         return .wait
     }
 
     // MARK: Witnesses
+
+    private func scheduleWitness(for delivery: Delivery, _ now: Int64) {
+        witnesses += 1
+        if witnesses >= Self.promptWitnesses {
+            nextWitnessAt = now + (witnesses == Self.promptWitnesses ? Self.firstWitnessPause : Self.witnessPause)
+        }
+        searcher = delivery
+        delivery.history.witnessDueAt = now
+        // It goes ahead of other retries, whose refusals could open the breaker again.
+        retries.add(delivery, until: .min)
+    }
 
     /// Puts a copy of a later row into the batch, if a witness is due. The row itself stays in its lane.
     func startWitness(for delivery: Delivery, at destination: Destination) {
@@ -80,24 +115,44 @@ final class RouteSearch {
         batch.attempt = 0
     }
 
-    /// - Parameter endRow: passes the witness to the ledger, if its outcome is final.
+    /// - Parameter failRow: passes the witness to the ledger, if the receiver has refused it for good.
     func endWitness(
         of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
-        endRow: (QueuedRow) -> Void
+        failRow: (QueuedRow) -> Void
     ) {
         guard let witness = delivery.witness else { preconditionFailure("The batch has sent a witness.") }
         defer { removeWitness(of: delivery) }
         guard verdict.fault != nil else {
-            noteAnswer(to: delivery.batch, rows: [witness.row], now)
+            noteAnswer(to: delivery, verdict, now)
             destinations.succeeded(destination, startedAt: delivery.batch.startedAt, now)
             retries.noteSuccess()
-            lanes.end(witness.row, endRow)
+            if verdict == .delivered {
+                let request = SinkBatch()
+                request.attempt = delivery.batch.attempt
+                if let last = delivery.batch.lastAttempt { request.note(last) }
+                arrived[lanes.key(of: witness.row), default: [:]][witness.row.frame.id] = request
+            } else {
+                lanes.end(witness.row, failRow)
+            }
             return retries.add(delivery, until: now)
         }
         evidence.noteRefusal(of: [witness.row], now)
-        charge(max(.second, Self.witnessCostFactor * (now - witness.dueAt)), now)
-        let goesOn = pace(destination, after: verdict, now) && verdict.fault == .undecided
-        retry(delivery, withWitness: goesOn && self.witness(for: delivery, at: destination)?.isRepeat == false, now)
+        if witnesses >= Self.promptWitnesses {
+            nextWitnessAt = max(nextWitnessAt, now + Self.witnessPauseFactor * (now - witness.dueAt))
+        }
+        _ = pace(destination, after: verdict, now)
+        retry(delivery, at: destination, now)
+    }
+
+    /// The batch's rows become dead letters. The accepted witnesses that are next in its lanes count as delivered.
+    func endArrivedWitnesses(behind delivery: Delivery) {
+        guard !arrived.isEmpty else { return }
+        for lane in lanes.lanes(of: delivery) {
+            while let row = lane.rows.first, let request = arrived[lane.key]?.removeValue(forKey: row.frame.id) {
+                lanes.endFirst(of: lane) { ledger.deliver($0, of: request) }
+            }
+            if arrived[lane.key]?.isEmpty == true { arrived[lane.key] = nil }
+        }
     }
 
     /// Gives the batch its own rows and attempts back.
@@ -112,20 +167,16 @@ final class RouteSearch {
     /// Rows are tried in their order, so that a witness overtakes only refused ones.
     private func witness(for delivery: Delivery, at destination: Destination) -> (row: QueuedRow, isRepeat: Bool)? {
         guard destination.ready.first == nil else { return nil }
-        return evidence.leastTried(among: lanes.lanes(of: delivery).lazy.flatMap(\.rows).prefix(Self.maxDepth))
+        let rows = lanes.lanes(of: delivery).lazy.flatMap(\.rows).prefix(Self.maxDepth)
+        return evidence.leastTried(among: rows.filter { self.arrived[self.lanes.key(of: $0)]?[$0.frame.id] == nil })
     }
 
     // MARK: Pacing
 
-    /// The requests for a few rows are free, since ``RouteEvidence/timeout`` ends them.
-    private func charge(_ cost: Int64, _ now: Int64) {
-        if evidence.suggestsOutage { paidAt = max(paidAt, now) + min(cost, 4 * Self.maxDebt) }
-    }
-
-    /// Opens the breaker if the time is used up, or an outage has become clear.
+    /// Opens the breaker if too many requests were refused, or an outage has become clear.
     /// - Returns: whether another request may follow at once.
     private func pace(_ destination: Destination, after verdict: Verdict, _ now: Int64) -> Bool {
-        let goesOn = paidAt < now + Self.maxDebt
+        let goesOn = pacedUntil < now + Self.burstTime
         if !goesOn || destination.breaker.isClosed && evidence.showsOutage(now) {
             destinations.failed(destination, verdict, notBefore: 0, isOwn: false, now)
             interruptedAt = now - 1
@@ -136,12 +187,13 @@ final class RouteSearch {
         return goesOn
     }
 
-    private func retry(_ delivery: Delivery, withWitness: Bool, _ now: Int64) {
-        if withWitness {
-            delivery.history.witnessDueAt = now
-            return retries.add(delivery, until: now)
-        }
+    private func retry(_ delivery: Delivery, at destination: Destination, _ now: Int64) {
         let timeout = (evidence.firstRefusal(of: delivery.rows[0]) ?? now) + evidence.timeout
-        retries.add(refused: delivery, notAfter: timeout > now ? timeout : .max, now)
+        var latest = timeout > now ? timeout : .max
+        if searcher === delivery, witness(for: delivery, at: destination)?.isRepeat == false {
+            // It comes a little late, so that other batches get a turn too.
+            latest = min(latest, max(now, nextWitnessAt + Self.witnessPause))
+        }
+        retries.add(refused: delivery, notAfter: latest, now)
     }
 }

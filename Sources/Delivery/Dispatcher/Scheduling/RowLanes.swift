@@ -80,7 +80,7 @@ final class RowLanes {
     }
 
     /// Of a row of a batch.
-    private func key(of row: QueuedRow) -> UInt64 {
+    func key(of row: QueuedRow) -> UInt64 {
         row.isDiverted ? sideKey(of: row.frame) : key(of: row.frame, row.destination)
     }
 
