@@ -24,6 +24,15 @@ enum RouteFaults {
         return "\(cause); if every row gets it, \(step)"
     }
 
+    /// A site that redirects to its login or maintenance page answers 200 there, without having taken the row.
+    /// - Returns: a pause if the response to a temporary redirect is a web page.
+    static func verdict(afterTemporaryRedirect response: HTTPResponse) -> Verdict? {
+        let start = String(decoding: response.body.prefix(256), as: UTF8.self).lowercased().drop(while: \.isWhitespace)
+        guard start.hasPrefix("<!doctype html") || start.hasPrefix("<html") else { return nil }
+        let reason = "a temporary redirect leads to a web page, such as a login; correct the URL or the credentials"
+        return .paused(reason: reason, fault: .setup)
+    }
+
     /// Without the login and the query, which may hold a session's token or a part of the row.
     private static func shown(_ url: String, _ mask: SecretMask) -> String {
         let masked = mask.masking(url).replacing(#/^(\w+://)[^/?#]*@/#) { $0.1 }

@@ -14,6 +14,7 @@ final class WebhookRequest {
     /// Set once the batch is sent in parts.
     var split: BatchSplit?
     var redirects = 0
+    var wasRedirectedTemporarily = false
     /// Whether this attempt was already repeated with a new token.
     var hasRenewedToken = false
     /// The OAuth2 token of the current request, and whether it was fetched for this request.

@@ -100,6 +100,7 @@ final class WebhookSink: Sink {
             request.rows = rows
         }
         request.redirects = 0
+        request.wasRedirectedTemporarily = false
         request.token = tokens?.current.map { ($0, false) }
         guard let tokens, request.token == nil else { return send(request, batch) }
         if let refusal = tokens.refusal { return sendWithNewToken(.failure(refusal), request, batch) }
@@ -149,7 +150,10 @@ final class WebhookSink: Sink {
 
     private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         let mask = request.reusableSignature.map { self.mask.adding([$0]) } ?? mask
-        let verdict = judge.verdict(response, attempt: batch.attempt, mask: mask)
+        var verdict = judge.verdict(response, attempt: batch.attempt, mask: mask)
+        if verdict == .delivered, request.wasRedirectedTemporarily, settings.successCondition == nil {
+            verdict = RouteFaults.verdict(afterTemporaryRedirect: response) ?? verdict
+        }
         var attempt = makeAttempt(batch, request.rows, verdict, mask, sent: request)
         attempt.status = response.status
         attempt.responseClass = ResponseJudge.classIndex(of: response.status)
@@ -169,6 +173,7 @@ final class WebhookSink: Sink {
         if response.status != nil, connector.endpoint.mayMultiplex { multiplexes = response.isHTTP2 }
         guard attempt.verdict != .delivered else { return conclude(attempt, request, batch) }
         if let url = redirectTarget(response, request) {
+            if response.status == 302 || response.status == 307 { request.wasRedirectedTemporarily = true }
             request.redirect(to: url, batch, settings)
             return start(request, batch)
         }

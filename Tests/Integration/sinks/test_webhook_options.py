@@ -76,6 +76,15 @@ def test_a_redirect_keeps_method_and_body_if_it_is_followed(send, faulty_receive
     assert [(r.method, r.path, r.json) for r in receiver.accepted] == [("POST", "/a/", {"n": 0})] * follows
 
 
+def test_a_login_page_after_a_redirect_is_no_delivery(send, faulty_receiver):
+    page = (200, {}, b"\n<!DOCTYPE html><title>Log in</title>")
+    receiver = faulty_receiver(lambda request, _: (302, {"Location": "/login"}) if request.path == "/a" else page)
+    broker = send(receiver.url + "/a", follow_redirects=True)
+    (alarm,) = wait_for(lambda: broker.ask("alarms activated"))
+    assert "such as a login" in alarm["message"]
+    assert (broker.sink("http:r~1")["success"], broker.sink("http:r~1")["failed"]) == (0, 0)
+
+
 def test_a_redirect_to_another_origin_or_in_a_circle_is_refused(send, faulty_receiver):
     other = faulty_receiver()
     receiver = faulty_receiver(lambda request, _: (307, {"Location": "/" if request.json["n"] else other.url}))
