@@ -43,6 +43,17 @@ struct TransferSizeTests {
         #expect(size.growth == 8)
     }
 
+    @Test(arguments: [(false, 1000), (true, 100)])
+    func `a transaction is small again after a quiet time`(holdsLocks: Bool, rows: Int) {
+        var size = size(holdsLocks: holdsLocks)
+        _ = run(&size, latency: 1, perRow: 0.01)
+        size.noteStart(500 * .millisecond)
+        #expect(size.maxRows == 1000)
+        size.noteSuccess(rows: 1, bytes: 1, duration: .millisecond, 2 * .second)
+        size.noteStart(2 * .second)
+        #expect(size.maxRows == rows)
+    }
+
     @Test func `a stall does not leave a distant server with single rows`() {
         var size = size(holdsLocks: true)
         #expect(run(&size, latency: 100_000, perRow: 0, count: 1) == [100] && size.maxRows == 1)

@@ -70,6 +70,7 @@ final class ServerAttempt {
     /// - Returns: also whether they are only to be judged.
     func nextRows(_ now: Int64) -> (rows: [RowFrame], isWitness: Bool) {
         startedAt = now
+        history.limits.size.noteStart(now)
         if let witness {
             sent = [witness]
         } else {
@@ -201,7 +202,9 @@ final class ServerAttempt {
         plan.noteConfirmed(rows.count)
         conflictsInARow = 0
         arrived += rows
-        history.parents.noteStored(rows.lazy.map { [batch] in batch[$0].id })
+        let frames = rows.lazy.map { [batch] in batch[$0] }
+        history.parents.noteStored(
+            frames.map(\.id), oldest: frames.map(\.eventMilliseconds).min() ?? .max, now: MonotonicClock.nanoseconds)
         end(rows)
         repeatWitnesses(after: rows)
     }

@@ -33,9 +33,9 @@ final class ServerSink: Sink {
 
     init(
         _ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts,
-        _ settings: WorkerSettings, errorMask: SecretMask
+        _ settings: WorkerSettings, _ parents: MissingParents, errorMask: SecretMask
     ) {
-        history = ServerHistory(settings, timeout: timeouts.answer, holdsLocks: connection.holdsLocks)
+        history = ServerHistory(settings, timeout: timeouts.answer, holdsLocks: connection.holdsLocks, parents: parents)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts

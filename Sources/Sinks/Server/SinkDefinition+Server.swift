@@ -47,9 +47,12 @@ extension SinkDefinition {
             connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
             answer: limits[DeliveryFields.Timeout.total])
         let secrets = action.secrets
+        let parents = MissingParents(
+            environment.serverProgress, ServerProgress.Writer(origin: origin, action: action.name))
         self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
             ServerSink(
                 try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings,
+                parents,
                 // Not the variables, which often name a server or a database that its errors have to show.
                 errorMask: SecretMask(secrets.storedValues))
         }

@@ -14,6 +14,8 @@ struct TransferSize {
     private static let maxTime: Int64 = 4 * .second
     /// A transfer that is quicker gains little by exceeding the batch's default size, and more rows are repeated after a crash.
     private static let slowTime: Int64 = 250 * .millisecond
+    /// After so long without a large transaction, the table may have become slower, so the next one is small again.
+    private static let sizeLifetime: Int64 = .second
     /// For so long after a conflict, transfers grow slowly.
     private static let conflictMemory: Int64 = 10 * .second
 
@@ -27,6 +29,7 @@ struct TransferSize {
     private var latency: Int64 = 0
     /// An earlier transfer, to compare with the next one of a clearly different size.
     private var reference = (rows: 0, duration: Int64(0))
+    private var sizeExpiry = Int64.max
     private var conflictsUntil = Int64.min
     /// The last transfer had the size that the user has set, and took about the latency.
     private var isHeldBySettings = false
@@ -46,6 +49,10 @@ struct TransferSize {
         now < conflictsUntil ? .conflicts : isHeldBySettings ? .batchSize : nil
     }
 
+    mutating func noteStart(_ now: Int64) {
+        if holdsLocks, now >= sizeExpiry { maxRows = min(maxRows, Self.firstRows) }
+    }
+
     mutating func noteConflict(rows: Int, _ now: Int64) {
         maxRows = max(1, min(maxRows, rows) / 2)
         conflictsUntil = now + Self.conflictMemory
@@ -57,6 +64,8 @@ struct TransferSize {
         let allowed = holdsLocks ? Self.transactionTime + 2 * latency : min(Self.maxTime, timeout / 4)
         // The factor by which the transfer would just fit into the time.
         let scale = Double(allowed) / Double(max(1, duration))
+        // At a high latency, even a steady flow has small transactions among its large ones.
+        if 4 * rows >= maxRows || 4 * bytes >= maxBytes { sizeExpiry = now + Self.sizeLifetime + 2 * duration }
         let isFull = rows >= maxRows || bytes + bytes / rows > maxBytes
         isHeldBySettings = isFull && batch.maxGrowth == 1 && maxRows == batch.maxMessages && scale >= 2
         if scale < 1 {

@@ -440,7 +440,8 @@ def test_a_row_waits_for_its_parent(start):
 
 
 def test_a_table_may_rely_on_the_servers_lenient_mode(start):
-    cases = start(a=("CREATE TABLE @ (arrival serial, n int, note varchar(9) NOT NULL)", {"sql": INSERT, "strict": False}))
+    table = "CREATE TABLE @ (arrival serial, n int, note varchar(9) NOT NULL)"
+    cases = start(a=(table, {"sql": INSERT, "strict": False}))
     cases.send("a", range(5), success=5, failed=0)
     assert cases.numbers("a") == list(range(5))
 

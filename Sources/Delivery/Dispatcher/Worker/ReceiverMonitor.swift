@@ -145,7 +145,7 @@ struct ReceiverMonitor {
             switch first.history.wait {
             case .failure, .declined: " while others are delivered, and later rows of the same order key wait"
             case .obstacle: ", and later rows of the same order key and target wait"
-            case .evidence: ", and becomes a dead letter if the receiver takes another row"
+            case .evidence: "; a row that fails again after the receiver has taken another becomes a dead letter"
             }
         return QueueHealth.Problem(
             Alarms.actions.rowStuck,
