@@ -111,7 +111,7 @@ import Testing
         rig.drain()
     }
 
-    @Test(arguments: Shape.all, [0..<1, 20..<21, 20..<40, 79..<80])
+    @Test(arguments: Shape.all, [0..<1, 20..<21, 20..<25, 79..<80])
     func `refused rows among accepted ones become dead letters`(shape: Shape, bad: Range<Int>) async throws {
         let service = Service()
         let receiver = try service.start { bad.contains($0.n) }

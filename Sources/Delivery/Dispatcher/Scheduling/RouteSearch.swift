@@ -115,7 +115,7 @@ final class RouteSearch {
         batch.attempt = 0
     }
 
-    /// - Parameter failRow: passes the witness to the ledger, if the receiver has refused it for good.
+    /// - Parameter failRow: passes the witness to the ledger, if the receiver has refused it permanently.
     func endWitness(
         of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
         failRow: (QueuedRow) -> Void
