@@ -37,7 +37,10 @@ struct `The listing of a bucket` {
         var coverage = SearchCoverage(running: [report], absent: [])
         coverage.buckets["flow"] = .listed(target)
         coverage.files = files
-        files += try listings.unlistedFiles(of: "flow", in: target, for: filter, coverage) { bucket }
+        files += try listings.unlistedFiles(
+            of: "flow", in: target, for: filter,
+            missing: { [coverage] in coverage.unlistedFiles(of: "flow", for: filter, besides: $0) }, connect: { bucket }
+        )
         coverage.files = files
         #expect(files.allSatisfy { $0.bytes == 100 })
         let deleted = coverage.check(filter).gaps.filter { $0.cause == .deleted }.compactMap(\.count).reduce(0, +)

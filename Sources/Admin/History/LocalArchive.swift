@@ -157,7 +157,9 @@ final class LocalArchive: Sendable {
     )
         throws(ArchiveError) -> [FileEntry]
     {
-        try listings.unlistedFiles(of: archive, in: target, for: filter, coverage) { () throws(ArchiveError) in
+        try listings.unlistedFiles(of: archive, in: target, for: filter) {
+            coverage.unlistedFiles(of: archive, for: filter, besides: $0)
+        } connect: { () throws(ArchiveError) in
             try connect(target)
         }
     }

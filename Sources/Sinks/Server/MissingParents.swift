@@ -9,7 +9,7 @@ import RowQueue
 /// A waiting row holds up its order key. So once a row has waited in vain, the rows that were queued when it began do not wait
 /// again, since their parents have had as much time. That ends when waiting helps a row.
 struct MissingParents {
-    static let maxWait: Int64 = 10 * .second
+    private static let maxWait: Int64 = 10 * .second
     /// However long another action's backlog is, which may have nothing to do with the row.
     private static let maxExtension: Int64 = 300 * .second
     private static let maxRows = 1 << 16

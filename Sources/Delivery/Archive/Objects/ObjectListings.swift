@@ -70,10 +70,11 @@ package final class ObjectListings: Sendable {
     }
 
     /// The objects that ``files(of:in:for:token:connect:)`` has omitted, although the nodes know that they have written them.
-    /// - Parameter coverage: with the listed objects among its files.
+    /// - Parameter missing: gives the files that are neither listed nor among those found so far.
     /// - Returns: maybe also listed objects, and some twice.
     package func unlistedFiles(
-        of archive: String, in target: UploadTarget, for filter: ArchiveFilter, _ coverage: SearchCoverage,
+        of archive: String, in target: UploadTarget, for filter: ArchiveFilter,
+        missing: ([FileEntry]) -> [UnlistedFiles],
         connect: () throws(ArchiveError) -> any ObjectStorage
     ) throws(ArchiveError) -> [FileEntry] {
         let listed = KeyRange(of: archive, in: target, for: CoverageRequest(filter).fileFilter)
@@ -81,9 +82,7 @@ package final class ObjectListings: Sendable {
         var tried: Set<UnlistedFiles> = []
         var storage: (any ObjectStorage)?
         // A listing that is cut short again leaves a smaller hole.
-        while case let holes = coverage.unlistedFiles(of: archive, for: filter, besides: found).filter({
-            tried.insert($0).inserted
-        }), !holes.isEmpty {
+        while case let holes = missing(found).filter({ tried.insert($0).inserted }), !holes.isEmpty {
             for hole in holes {
                 var range = listed
                 range.after = max(listed.after, String(target.key(of: hole.name).dropLast(hole.bytes == nil ? 0 : 1)))

@@ -9,12 +9,15 @@ final class ServerProgress: Sendable {
         let action: String
     }
 
+    /// After it, an action that has stored nothing may be forgotten.
+    private static let retention: Int64 = 60 * .second
+
     /// Of each action's last transfer: its oldest row's time in milliseconds since 1970, and its end in monotonic nanoseconds.
     private let latest = Mutex<[Writer: (rowTime: Int64, at: Int64)]>([:])
 
     func noteStored(by writer: Writer, rowTime: Int64, now: Int64) {
         latest.withLock { latest in
-            if latest[writer] == nil { latest = latest.filter { now - $0.value.at < MissingParents.maxWait } }
+            if latest[writer] == nil { latest = latest.filter { now - $0.value.at < Self.retention } }
             latest[writer] = (rowTime, now)
         }
     }
