@@ -11,8 +11,8 @@ export default {
     ["允许的主机", "允许解析到内网地址的公网主机名。"],
   "allow_topics: Filters for the topics of replies, which may have placeholders. They replace the authorization of Response Topics.":
     ["允许的主题", "回复主题的过滤器，可含占位符。它们会取代对响应主题的授权检查。"],
-  "allow_unaffected: Raises no alarm when the statement affects no row for many rows.":
-    ["允许不影响任何行", "即使大量记录的语句没有影响任何行，也不产生告警。"],
+  "allow_unaffected: Raises no alarm when many rows have no effect.":
+    ["允许无效果的记录", "即使大量记录没有产生效果，也不产生告警。"],
   "alpn: The ALPN protocol names to offer.": ["ALPN", "提供的 ALPN 协议名称。"],
   "audience: For servers that require it.": ["受众", "供要求此参数的服务器使用。"],
   "auth: Credentials.": ["认证", "登录凭据。"],
@@ -343,6 +343,8 @@ export default {
     ["SQL", "规则的语句；写成字面块时，错误的列号才准确。"],
   "ssl: TLS settings for the server.": ["TLS", "连接服务器的 TLS 设置。"],
   "state: The scope and the limits of the rule's state.": ["状态", "规则状态的范围和上限。"],
+  "strict: Refuses a row that the server would change to fit. Otherwise the server's sql_mode applies.":
+    ["严格模式", "拒绝那些需要服务器改动取值才能写入的记录。关闭后按服务器的 sql_mode 处理。"],
   "success_status: Statuses that count as delivered.": ["成功状态码", "视为投递成功的状态码。"],
   "success_when: A condition on status, headers and body that a response must meet to count as delivered.":
     ["成功条件", "关于 status、headers 和 body 的条件；响应满足它才算投递成功。"],
