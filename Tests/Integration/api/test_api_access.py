@@ -229,12 +229,13 @@ def test_the_bootstrap_file_is_read_again_and_its_mistakes_name_the_line(sluice)
 
 
 def test_a_viewer_sees_no_payloads(sluice, faulty_receiver):
-    receiver = faulty_receiver(lambda request, _: (404, {}, request.body))
+    receiver = faulty_receiver(lambda request, _: (410, {}, request.body))
     api, payload = serve(sluice).api, "confidential"
     api.post("webhooks", {"name": "echo", "trigger": "t", "url": receiver.url}, 201)
     api.post("rules", {"id": "broken", "sql": 'SELECT int(payload) AS n FROM "t"', "actions": []}, 201)
     api.publish("t", payload, retain=True, qos=1)
-    wait_for(lambda: api.get("dead_letters")["data"])
+    # The broken rule's and the webhook's.
+    wait_for(lambda: len(api.get("dead_letters")["data"]) == 2)
     assert payload in json.dumps(api.get("actions/echo/deliveries"))
 
     viewer = api.role("viewer")
