@@ -60,14 +60,7 @@ package struct MySQLParameters: Sendable {
     package static func literal(_ text: String) -> String { literal(text.utf8, characterSet: "utf8mb4") }
 
     private static func literal(_ bytes: some Collection<UInt8>, characterSet: String) -> String {
-        var digits: [UInt8] = []
-        digits.reserveCapacity(2 * bytes.count)
-        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
-        for byte in bytes {
-            digits.append(digit(byte >> 4))
-            digits.append(digit(byte & 15))
-        }
-        return "_\(characterSet) X'\(String(decoding: digits, as: UTF8.self))'"
+        "_\(characterSet) X'\([UInt8](bytes).hexadecimal)'"
     }
 
     /// Notes the types of the values that are not NULL.
