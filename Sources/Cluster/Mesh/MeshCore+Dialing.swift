@@ -63,7 +63,6 @@ extension MeshCore {
             return dial(peer, afterMilliseconds: retry(peer))
         }
         peer.candidate += 1
-        peer.address = address.description
         peer.isDialing = true
         open(address, hello(intent: .link), expected: peer.name) { [weak self, weak peer] result in
             guard let self, let peer else { return }
@@ -109,7 +108,6 @@ extension MeshCore {
                 "Cannot connect to a node.", metadata: ["peer.name": "\(peer.name)", "reason": "\(failure)"])
         }
         peer.lastFailure = failure
-        peer.lastFailureTime = Int(runtime.unixSeconds)
     }
 
     // MARK: Guests and streams

@@ -9,10 +9,8 @@ extension MeshCore {
         peer.link = link
         peer.lastHeard = loop.now
         peer.lastHello = hello
-        peer.links += 1
         peer.failures = 0
         peer.refusedConnections = 0
-        if peer.address.isEmpty { peer.address = connection.remoteAddress }
         // From now on it says itself where it is.
         if peer.member != nil { peer.acquaintance = nil }
         connection.user = link
@@ -311,20 +309,5 @@ extension MeshCore {
         for link in guestLinks { link.connection.closeAfterFlush("stopped") }
         for stream in streams { stream.closeAfterFlush("stopped") }
         for connection in opening { connection.close("stopped") }
-    }
-
-    // MARK: Status
-
-    var statuses: [MeshLinkStatus] {
-        let now = loop.now
-        return slots.compactMap { $0 }.filter { $0.isWanted || $0.isUp }.map { peer in
-            MeshLinkStatus(
-                name: peer.name, address: peer.address, isMember: peer.member != nil, isUp: peer.isUp,
-                isLinked: peer.link?.isResumed ?? false, isBlocked: isBlocked(peer.name), peer: peer.peer,
-                lastFailure: peer.lastFailure, lastFailureTime: peer.lastFailureTime,
-                silentMilliseconds: peer.isUp ? Int((now - peer.lastHeard).nanoseconds / 1_000_000) : nil,
-                backlog: peer.outbox.backlog, reconnects: max(0, peer.links - 1), batchesSent: peer.batchesSent,
-                batchesReceived: peer.batchesReceived, bytesSent: peer.bytesSent, bytesReceived: peer.bytesReceived)
-        }.sorted { $0.name < $1.name }
     }
 }

@@ -20,31 +20,5 @@ package struct MeshCounters: Sendable, Equatable {
     package var linksResumed = 0
     /// Nodes given up since more waited for them than may.
     package var overflows = 0
-    package var batchesSent = 0
-    package var writes = 0
     package var streamsOpened = 0
-}
-
-/// A link as `ctl cluster status` shows it.
-package struct MeshLinkStatus: Sendable, Equatable {
-    package var name: NodeName
-    /// Where it was last reached or looked for.
-    package var address: String
-    package var isMember: Bool
-    /// It counts as reachable.
-    package var isUp: Bool
-    /// There is a connection at this moment.
-    package var isLinked: Bool
-    package var isBlocked: Bool
-    package var peer: MeshPeer?
-    /// Why the last connection failed or ended, and when, in seconds since 1970.
-    package var lastFailure: String?
-    package var lastFailureTime = 0
-    package var silentMilliseconds: Int?
-    package var backlog = 0
-    package var reconnects = 0
-    package var batchesSent = 0
-    package var batchesReceived = 0
-    package var bytesSent = 0
-    package var bytesReceived = 0
 }

@@ -10,7 +10,7 @@ import TLSChannel
 /// Thread-safe. Made, told its owners and handlers, then started; it stays usable, and silent, after ``stop()``.
 package final class TCPMesh: MeshLinks {
     package let name: NodeName
-    private let core: MeshCore
+    let core: MeshCore
     private let port = Mutex<Int?>(nil)
     /// One for each slot, made once: waking costs no allocation of a closure.
     private let wakers: [@Sendable () -> Void]
@@ -88,6 +88,11 @@ package final class TCPMesh: MeshLinks {
     @discardableResult
     private func run(_ body: @escaping @Sendable (MeshCore) -> Void) -> Bool {
         core.execute { [core] in body(core) }
+    }
+
+    /// Runs a task on the mesh's thread, unless that has ended. The task must not block.
+    package func schedule(afterNanoseconds delay: Int64, _ task: @escaping @Sendable () -> Void) {
+        core.hasEnded.withLock { if !$0 { core.loop.scheduleTask(in: .nanoseconds(delay), task) } }
     }
 
     // MARK: What it is told
@@ -244,35 +249,12 @@ package final class TCPMesh: MeshLinks {
         }
     }
 
-    // MARK: Faults and figures
+    // MARK: Faults
 
     /// Fault injection: keeps these nodes away, and no others. For tests.
     package func setBlocked(_ names: [NodeName: MeshBlock]) {
         run { core in core.setBlocked(names) }
     }
 
-    package func block(_ names: [NodeName], _ mode: MeshBlock = .cut) {
-        run { core in
-            core.setBlocked(core.blocked.merging(names.map { ($0, mode) }) { $1 })
-        }
-    }
-
-    package func unblock(_ names: [NodeName]? = nil) {
-        run { core in
-            core.setBlocked(names.map { names in core.blocked.filter { !names.contains($0.key) } } ?? [:])
-        }
-    }
-
     package var activity: LinkActivity { core.activity }
-
-    /// Waits for the mesh's thread unless it is asked there; empty after the stop.
-    package var linkStatuses: [MeshLinkStatus] { read([]) { $0.statuses } }
-    package var counters: MeshCounters { read(MeshCounters()) { $0.counters } }
-
-    private func read<T: Sendable>(_ otherwise: T, _ body: @escaping @Sendable (MeshCore) -> T) -> T {
-        let core = core
-        if core.loop.inEventLoop { return body(core) }
-        let answer = core.hasEnded.withLock { $0 ? nil : core.loop.submit { body(core) } }
-        return answer.flatMap { try? core.sockets.wait(for: $0) } ?? otherwise
-    }
 }

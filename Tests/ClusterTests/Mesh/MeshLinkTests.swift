@@ -85,7 +85,6 @@ import Testing
         #expect(n2.owner.received == (0..<150).map { [UInt8($0)] })
         #expect(n1.owner.downs == 0 && n2.owner.downs == 0)
         #expect(n1.mesh.counters.linksResumed == 1)
-        #expect(n1.mesh.linkStatuses.first?.reconnects == 1)
     }
 
     @Test func `What comes before a lane has an owner waits for it`() async throws {

@@ -31,10 +31,8 @@ import Testing
         try await eventually("all have come", seconds: 100) { n2.owner.bytes == total * 256 }
         let (cpu, time) = (cpuMicroseconds() - before, ContinuousClock.now - begin)
         let seconds = Double(time.components.seconds) + Double(time.components.attoseconds) / 1e18
-        let (sent, writes) = (n1.mesh.counters.batchesSent, n1.mesh.counters.writes)
         print(
             "mesh: \(perBatch) messages a batch: \(Double(Int(cpu / Double(total) * 1000)) / 1000) CPU-us per message (both ends), "
-                + "\(Int(Double(total) / seconds)) messages/s, \(Int(Double(sent) / seconds)) batches/s, "
-                + "\(sent / max(1, writes)) batches a write")
+                + "\(Int(Double(total) / seconds)) messages/s, \(Int(Double(batches) / seconds)) batches/s")
     }
 }

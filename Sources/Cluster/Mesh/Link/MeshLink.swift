@@ -101,7 +101,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         let now = core.loop.now
         lastHeard = now
         peer?.lastHeard = now
-        peer?.bytesReceived += buffer.readableBytes
         while connection.isOpen, buffer.readableBytes > 0 {
             let problem = buffer.readWithUnsafeReadableBytes { bytes in
                 partial.isEmpty ? readFrame(bytes) : completeFrame(bytes)
@@ -181,7 +180,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard header.number == lane.received + 1 else { return "a batch is missing" }
         lane.received = header.number
         owedBytes += payload.count
-        peer.batchesReceived += 1
         if let owner = core.owners[Int(header.detail) - 1] {
             owner.received(payload, from: identity)
         } else {
@@ -295,7 +293,6 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             guard count > 0 else { return }
             hasWritten = true
             peer?.bytesSent += count
-            core.counters.writes += 1
             connection.write(scratch)
         }
     }
@@ -310,11 +307,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
                 scratch.writeFrame(.batch, detail: lane.lane.rawValue, number: batch.number, batch.buffer.bytes)
                 lane.sent += 1
                 lane.inFlight += batch.buffer.count
-                if batch.number > lane.highest {
-                    lane.highest = batch.number
-                    peer.batchesSent += 1
-                    core.counters.batchesSent += 1
-                }
+                lane.highest = max(lane.highest, batch.number)
             }
         }
     }

@@ -10,7 +10,7 @@ final class PeerLane {
     var sent = 0
     /// Bytes of those.
     var inFlight = 0
-    /// The highest number sent ever: what comes again is counted.
+    /// The highest number that was ever sent.
     var highest: UInt64 = 0
     /// The last number that has come from there, and the last of these that was acknowledged over this link.
     var received: UInt64 = 0
@@ -71,6 +71,7 @@ final class PeerState {
 
     /// What shards leave before that time waits for it.
     var pausesUntil: NIODeadline
+    var bytesSent = 0
 
     // Dialing.
     var isDialing = false
@@ -78,17 +79,8 @@ final class PeerState {
     var failures = 0
     var candidate = 0
     var refusedConnections = 0
-    var address = ""
     var lastFailure: String?
-    var lastFailureTime = 0
     var lastLogged: NIODeadline?
-
-    // Counters.
-    var links = 0
-    var batchesSent = 0
-    var batchesReceived = 0
-    var bytesSent = 0
-    var bytesReceived = 0
 
     init(name: NodeName, slot: Int, outbox: PeerOutbox, now: NIODeadline) {
         self.name = name
