@@ -260,6 +260,25 @@ import Testing
         }
     }
 
+    @Test func `a reader writes the commit that it needs`() throws {
+        let directory = TemporaryDirectory()
+        var options = options(directory)
+        options.log.hasThreads = false
+        let (store, _) = try DurableStore.open(options)
+        defer { store.close() }
+        let batch = store.makeBatch()
+        let queue = try batch.makeQueue(store, name: "q")
+        try batch.append("unwritten", to: queue)
+        let sequence = try store.commitUnwritten(batch)
+        #expect(store.log.written < sequence)
+        var bodies: [String] = []
+        let outcome = StoreReader(store).read(queue, limit: 10) { message in
+            bodies.append(String(decoding: message.body, as: UTF8.self))
+            return true
+        }
+        #expect(outcome == .end && bodies == ["unwritten"])
+    }
+
     @Test func `several producers keep their order, each message once`() throws {
         let directory = TemporaryDirectory()
         do {

@@ -106,7 +106,7 @@ extension SegmentLog {
     package func writeNow() -> Bool {
         let took = monitor.withLock { () -> Bool in
             guard !isWriting, failure == nil, work.isEmpty, !pending.isEmpty, options.durability != .fsync else {
-                if !isWriting { monitor.wakeAll() }
+                if !isWriting, !pending.isEmpty { monitor.wakeAll() }
                 return false
             }
             deferral.noteProducerWrite(now: MonotonicClock.milliseconds)

@@ -114,20 +114,23 @@ package final class DurableStore: @unchecked Sendable {
     /// - Throws: when the disk has failed for good; nothing of the batch is stored then.
     @discardableResult
     package func commit(_ batch: StoreBatch, writingNow: Bool = false) throws(StorageError) -> UInt64 {
-        guard !batch.isEmpty else { return 0 }
-        defer { batch.clear() }
-        let sequence = try lock.withLock { () throws(StorageError) in try commitLocked(batch) }
-        if !writingNow || !log.writeNow() { log.wakeWriter() }
+        let sequence = try commitUnwritten(batch)
+        if sequence > 0, !writingNow || !log.writeNow() { log.wakeWriter() }
         return sequence
     }
 
     /// As ``commit(_:writingNow:)``, for a batch that may be written a few milliseconds later, with another thread's.
     package func commitDeferred(_ batch: StoreBatch) throws(StorageError) -> UInt64 {
+        let sequence = try commitUnwritten(batch)
+        if sequence > 0 { log.wakeWriterUnlessDeferred() }
+        return sequence
+    }
+
+    /// As ``commit(_:writingNow:)``, but the batch stays in memory until the log's next write, or until a reader needs it.
+    package func commitUnwritten(_ batch: StoreBatch) throws(StorageError) -> UInt64 {
         guard !batch.isEmpty else { return 0 }
         defer { batch.clear() }
-        let sequence = try lock.withLock { () throws(StorageError) in try commitLocked(batch) }
-        log.wakeWriterUnlessDeferred()
-        return sequence
+        return try lock.withLock { () throws(StorageError) in try commitLocked(batch) }
     }
 
     /// Under the lock, so that the log's order is the index's.

@@ -104,7 +104,8 @@ package final class StoreReader {
         _ index: Int, of segment: Segment, _ queue: StoredQueue, _ body: (StoredMessage) -> Bool
     ) -> ReadOutcome? {
         let item = items[index]
-        guard segment.written.load(ordering: .acquiring) >= item.end else { return .pending(at: item.position) }
+        var isWritten: Bool { segment.written.load(ordering: .acquiring) >= item.end }
+        guard isWritten || store.log.writeNow() && isWritten else { return .pending(at: item.position) }
         let code = load(index, of: segment)
         guard code >= 0 else {
             store.reportUnreadable(segment.path, errno: Int32(-code))
