@@ -13,7 +13,7 @@ extension DurableStore {
 
     /// - Returns: false when the segment could not be given up now.
     func compact(_ segment: Segment, isOldest: Bool) -> Bool {
-        let isEmpty = lock.withLock { segment.live == 0 }
+        let isEmpty = waitWhileDraining(segment)
         do throws(StorageError) {
             // Full segments may still wait to be written.
             while segment.written.load(ordering: .acquiring) < segment.sealedSize {
@@ -31,6 +31,18 @@ extension DurableStore {
             if case .failed("pread", let path, let code) = error { reportUnreadable(path, errno: code) }
             return false
         }
+    }
+
+    /// Records that are being consumed fast are removed sooner than they could be moved.
+    /// - Returns: whether no record is left.
+    private func waitWhileDraining(_ segment: Segment) -> Bool {
+        var previous = Int.max
+        while case let live = lock.withLock({ segment.live }), live > 0 {
+            guard live > 1 << 20, live < previous - previous / 8, log.admission.isEmpty else { return false }
+            previous = live
+            pause(200)
+        }
+        return true
     }
 
     private func delete(_ segment: Segment) -> Bool {
