@@ -74,6 +74,8 @@ final class ScriptedGroup {
     /// Milliseconds that a member's writes take, and that a message takes.
     var syncMilliseconds: [UInt64: Int64] = [:]
     var latency: Int64 = 0
+    /// Messages are handled in the call that delivers them.
+    var receivesInline = false
     private var now: Int64 = 0
     private var delayed: [(due: Int64, message: Message)] = []
     /// If set, only these members' clocks move, so only they start elections.
@@ -136,7 +138,9 @@ final class ScriptedGroup {
         let due = delayed.filter { $0.due <= now }
         delayed.removeAll { $0.due <= now }
         for (_, message) in due where passes(message) {
-            members[message.to]?.node.receive(message.bytes, from: message.from, name: "node\(message.from)")
+            guard let node = members[message.to]?.node else { continue }
+            func deliver() { node.receive(message.bytes, from: message.from, name: "node\(message.from)") }
+            if receivesInline { node.runInline(deliver) } else { deliver() }
         }
     }
 

@@ -129,7 +129,9 @@ final class TestCluster: Sendable {
             state.parts.isEmpty || state.parts.contains { $0.isSuperset(of: [from, to]) }
                 ? state.members[to]?.node : nil
         }
-        target?.receive(message, from: from, name: "node\(from)")
+        func receive() { target?.receive(message, from: from, name: "node\(from)") }
+        // Both ways in which the product delivers messages.
+        if to % 2 == 1 { target?.runInline(receive) } else { receive() }
     }
 
     /// Drops the messages between nodes that share no part. An empty list heals all links.

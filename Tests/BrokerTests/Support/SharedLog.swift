@@ -63,6 +63,7 @@ private final class SharedLogHandle: Consensus {
     func change(_ change: MembershipChange, completion: @escaping @Sendable (Result<Void, ProposalError>) -> Void) {
     }
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {}
+    func runInline(_ body: () -> Void) { body() }
     func receive(_ message: [UInt8], from id: UInt64, name: String) {}
     func stop() {}
 }

@@ -224,6 +224,7 @@ final class LocalConsensus: Consensus {
     }
 
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {}
+    func runInline(_ body: () -> Void) { body() }
     func receive(_ message: [UInt8], from id: UInt64, name: String) {}
     func stop() {}
 }

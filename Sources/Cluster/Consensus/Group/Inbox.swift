@@ -15,6 +15,15 @@ enum GroupEvent: Sendable {
     case snapshotWritten(StorageError?)
     case snapshotRead(Result<RaftSnapshot?, StorageError>)
     case cacheWritten(StorageError?)
+
+    /// Whether it costs less than the wake-up of a thread.
+    var isCheap: Bool {
+        switch self {
+        case .proposal(let proposal): proposal.command.count < 64 << 10
+        case .message(let bytes, _, _): bytes.count < 64 << 10
+        default: false
+        }
+    }
 }
 
 /// The bounded queue of a group's events, and the right to run its turns, which one thread has at a time.
@@ -34,6 +43,8 @@ final class Inbox: @unchecked Sendable {
     private var isTurning = false
     /// When a turn is due without an event.
     private var deadline: Int64 = 0
+    /// When each waiting thread wakes by itself.
+    private var sleepers: [Int64] = []
 
     init(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
@@ -91,25 +102,44 @@ final class Inbox: @unchecked Sendable {
     func beginTurn(waits: Bool) -> [GroupEvent]? {
         lock.withLock {
             while isOpen {
-                let wait = deadline - configuration.runtime.now
-                if !isTurning, !events.isEmpty || wait <= 0 {
+                let now = configuration.runtime.now
+                if !isTurning, !events.isEmpty || deadline <= now {
                     isTurning = true
-                    messageBytes = 0
-                    return exchange(&events, with: [])
+                    return takeEvents()
                 }
                 guard waits else { break }
-                lock.wait(milliseconds: wait > 0 ? wait : Int64(configuration.heartbeatMilliseconds))
+                let end = deadline > now ? deadline : now + Int64(configuration.heartbeatMilliseconds)
+                sleepers.append(end)
+                lock.wait(milliseconds: end - now)
+                if let index = sleepers.firstIndex(of: end) { sleepers.remove(at: index) }
             }
             return nil
         }
     }
 
-    /// - Parameter leaves: the calling thread goes on to write, so another one has to run the next turn.
+    /// Takes the right to run a turn if it is free. The events that `body` adds then wake no thread.
+    /// - Returns: the turn's events, which are none unless all are cheap; nil without the right.
+    func beginInlineTurn(after body: () -> Void) -> [GroupEvent]? {
+        let hasTurn = lock.withLock { isOpen && !exchange(&isTurning, with: true) }
+        body()
+        return hasTurn ? lock.withLock { events.allSatisfy(\.isCheap) ? takeEvents() : [] } : nil
+    }
+
+    private func takeEvents() -> [GroupEvent] {
+        messageBytes = 0
+        return exchange(&events, with: [])
+    }
+
+    /// - Parameter leaves: the calling thread has other work, so another one has to run the next turn.
     func endTurn(next: Int64, leaves: Bool) {
         let wakes = lock.withLock {
             isTurning = false
-            return exchange(&deadline, with: next) > next || leaves && !events.isEmpty
+            deadline = next
+            return !isOpen || leaves && (!events.isEmpty || sleepers.allSatisfy { $0 > next })
         }
         if wakes { lock.wakeOne() }
     }
+
+    /// Waits for an inline turn to end. The inbox must be closed, and its threads must have ended.
+    func waitForInlineTurn() { lock.withLock { while isTurning { lock.wait() } } }
 }

@@ -44,7 +44,7 @@ struct LogWriter {
     private var firstNeededIndex: UInt64 = 0
     private var hasWork: Bool
     /// Set while the disk is full.
-    private(set) var retryAt: Int64?
+    private var retryAt: Int64?
     /// When the running write began.
     private(set) var writingSince: Int64?
     /// When the last write that synced records began and ended.
@@ -107,7 +107,7 @@ struct LogWriter {
     }
 
     mutating func takeWrite(now: Int64) -> Write? {
-        guard hasWork, running == nil, now >= retryAt ?? 0 else { return nil }
+        guard now >= deadline else { return nil }
         hasWork = false
         running = queued
         writingSince = now
@@ -136,8 +136,8 @@ struct LogWriter {
         return true
     }
 
-    /// When a write is to be tried again.
-    var deadline: Int64 { running == nil ? retryAt ?? .max : .max }
+    /// When the next write is due.
+    var deadline: Int64 { hasWork && running == nil ? retryAt ?? 0 : .max }
 
     /// Stores the rest, and closes the files. No write may be running.
     mutating func close() -> StorageError? {

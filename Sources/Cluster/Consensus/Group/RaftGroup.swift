@@ -19,8 +19,7 @@ final class RaftGroup: @unchecked Sendable {
     private var catchUp = CatchUpWatch()
     private var lostEntries = LostEntriesWatch()
     private var nextTick: Int64 = 0
-    /// The commit index of the leader's last tick.
-    private var announcedCommit: UInt64 = 0
+    private var announcer = CommitAnnouncer()
     /// Why the member has stopped permanently.
     private(set) var failure: String?
 
@@ -68,19 +67,22 @@ final class RaftGroup: @unchecked Sendable {
 
     // MARK: Turns
 
+    /// - Parameter isInline: leaves the write, and the taking of a snapshot, to a later turn.
     /// - Returns: a write, whose result is an event of a later turn.
-    func turn(_ events: [GroupEvent]) -> LogWriter.Write? {
+    func turn(_ events: [GroupEvent], isInline: Bool) -> LogWriter.Write? {
         member.core.now = configuration.runtime.now
         for event in events { attempt { try handle(event) } }
         attempt(advance)
         guard failure == nil else { return nil }
+        snapshots.advance(applier, member, mayTake: !isInline)
+        cache.advance(applier, member)
         member.outbox.flush(isBallotStored: member.writer.isBallotStored)
-        return member.writer.takeWrite(now: member.core.now)
+        return isInline ? nil : member.writer.takeWrite(now: member.core.now)
     }
 
     /// When the next turn is due without an event.
     var deadline: Int64 {
-        var tick = tickDeadline
+        var tick = min(tickDeadline, announcer.deadline)
         if !changes.isEmpty { tick = min(tick, member.core.now + Int64(configuration.heartbeatMilliseconds)) }
         return min(tick, member.writer.deadline, snapshots.deadline, cache.deadline)
     }
@@ -151,12 +153,7 @@ final class RaftGroup: @unchecked Sendable {
         guard failure == nil else { return }
         let now = member.core.now
         backoff.update(member)
-        if now >= tickDeadline {
-            nextTick = now + Int64(configuration.heartbeatMilliseconds)
-            let hasNews = exchange(&announcedCommit, with: member.commitIndex) != member.commitIndex
-            member.handle(try member.core.tick(announcesCommit: hasNews, leaderGrace: backoff.leaderGrace))
-            backoff.update(member)
-        }
+        if now >= tickDeadline { try tick(announcesCommit: false) }
         try applyCommitted()
         catchUp.update(member, applied: applier.index)
         // Followers and membership changes wait for an entry of the leader's term. A refusal is tried again in the next turn.
@@ -164,8 +161,13 @@ final class RaftGroup: @unchecked Sendable {
         if member.isLeader, member.writer.isFarBehind, changes.isEmpty { resign() }
         changes.advance(member)
         if !changes.holdsProposals { proposals.submit(to: member) }
-        snapshots.advance(applier, member)
-        cache.advance(applier, member)
+        if announcer.update(member) { try tick(announcesCommit: true) }
+    }
+
+    private func tick(announcesCommit: Bool) throws(RaftCore.Failure) {
+        nextTick = member.core.now + Int64(configuration.heartbeatMilliseconds)
+        member.handle(try member.core.tick(announcesCommit: announcesCommit, leaderGrace: backoff.leaderGrace))
+        backoff.update(member)
     }
 
     private func applyCommitted() throws {

@@ -44,8 +44,8 @@ struct Snapshots {
 
     mutating func applied(_ entry: RaftEntry) { bytesSinceLast += entry.data.count + Self.entryOverhead }
 
-    mutating func advance(_ applier: Applier, _ member: RaftMember) {
-        if pending == nil, isDue(applier, member) { take(applier, member) }
+    mutating func advance(_ applier: Applier, _ member: RaftMember, mayTake: Bool) {
+        if mayTake, pending == nil, isDue(applier, member) { take(applier, member) }
         // A stored snapshot must not have a later term than the stored ballot.
         if let writeAt = pending?.writeAt, member.core.now >= writeAt {
             pending?.writeAt = 0

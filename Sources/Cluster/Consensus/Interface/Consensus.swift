@@ -135,6 +135,10 @@ package protocol Consensus: AnyObject, Sendable {
     /// Takes one message from an authenticated member. Never blocks: it drops messages while too many are queued.
     func receive(_ message: [UInt8], from id: UInt64, name: String)
 
+    /// Calls `body`, and handles its small proposals and messages on the calling thread unless a turn is running. That saves a
+    /// wake-up, and never waits for the disk. The caller must hold no lock that a completion or the state machine takes.
+    func runInline(_ body: () -> Void)
+
     /// Blocks until the member has ended and its files are closed. What was not committed is answered with `outcomeUnknown`.
     func stop()
 }

@@ -5,7 +5,7 @@ import Synchronization
 /// A replicated log: runs the turns of a ``RaftGroup``, and is its thread-safe face. [ADR-0010]
 ///
 /// Two threads take turns. The one whose turn produces a write performs it, and the other one runs the turns that are due
-/// meanwhile. So a sync needs no hand-off, and a slow disk delays no heartbeat.
+/// meanwhile, so a slow disk delays no heartbeat. Other threads may run a turn with ``runInline(_:)``.
 ///
 /// The state machine first gets ``StateMachine/restore(_:)`` during ``start()``, if this member has known a state, and then
 /// the commands in order. After ``stop()`` it gets nothing more.
@@ -88,11 +88,11 @@ package final class RaftNode: Consensus {
         running.withLock { $0?.write = task }
     }
 
-    private func runTurn(of group: RaftGroup, _ events: [GroupEvent]) -> LogWriter.Write? {
-        let write = group.turn(events)
+    private func runTurn(of group: RaftGroup, _ events: [GroupEvent], isInline: Bool = false) -> LogWriter.Write? {
+        let write = group.turn(events, isInline: isInline)
         if group.failure == nil { publish(group, hasEnded: false) } else { end(group, inbox.close()) }
         group.answerRequests()
-        inbox.endTurn(next: group.deadline, leaves: write != nil)
+        inbox.endTurn(next: group.deadline, leaves: isInline || write != nil)
         return write
     }
 
@@ -125,6 +125,7 @@ package final class RaftNode: Consensus {
         guard let running = running.withLock({ $0.take() }) else { return }
         let events = inbox.close()
         for thread in running.threads { thread.join() }
+        inbox.waitForInlineTurn()
         end(running.group, events)
         running.write?.wait()
         running.group.close()
@@ -153,6 +154,11 @@ package final class RaftNode: Consensus {
 
     package func receive(_ message: [UInt8], from id: UInt64, name: String) {
         inbox.add(.message(message, from: id, name: name))
+    }
+
+    package func runInline(_ body: () -> Void) {
+        guard let group = running.withLock({ $0?.group }) else { return body() }
+        if let events = inbox.beginInlineTurn(after: body) { _ = runTurn(of: group, events, isInline: true) }
     }
 
     package func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {
