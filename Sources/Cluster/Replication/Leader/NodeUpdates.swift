@@ -3,7 +3,7 @@ import DequeModule
 import Sessions
 import Storage
 
-/// Turns what the machine does into updates for the nodes that the leader serves. Confined to the log's thread.
+/// Turns what the machine does into updates for the nodes that the leader serves. Confined to the log's turns.
 final class NodeUpdates: SessionObserver {
     /// Milliseconds for which a fenced node may still take itself to be served, and route by its old filters.
     private static let fencedLease = SessionLogClient.leaderTimeout + 100
@@ -141,7 +141,8 @@ final class NodeUpdates: SessionObserver {
         // A holder that has not been told of the session cannot have changed it.
         let holder = nodes[session.run].flatMap { $0.knows(session.epoch) ? $0 : nil }
         attach.client.withUnsafeBytes { client in
-            let isUp = holder != nil || isReachable(session.run)
+            // A node of the holder's name may be its next run, whose predecessor's connections have ended.
+            let isUp = holder != nil || refusal != .stale && isReachable(session.run)
             nodes[run]?.add(
                 .refused(client: client, refusal, epoch: session.epoch, isHolderUp: isUp), for: attach.shard)
             guard refusal == .busy, attach.epoch == session.epoch else { return }
