@@ -28,7 +28,7 @@ package protocol SessionLogDelegate: AnyObject, Sendable {
     /// The node is joining another cluster, or has left one.
     func clusterChanged(hasLeft: Bool)
 
-    /// Applies a committed change of the retained messages. On every core, on the log's thread.
+    /// Applies a committed change of the retained messages. On every core, in the log's turns. Must not block.
     func mergeRetained(_ change: Bytes)
     /// Blocks until the merged changes are on disk.
     func syncRetained() throws(StorageError)

@@ -48,10 +48,9 @@ package final class SessionService: @unchecked Sendable {
         self.logger = logger
         folder = SessionFolder(
             path: directory, files: files, durability: durability, hasThreads: hasThreads, runtime: runtime)
-        runner = LoopRunner(inbox: inbox)
+        runner = LoopRunner(inbox: inbox, runtime: runtime)
         client = SessionLogClient(
-            name: name, commitWindow: self.commitWindow, timeouts: timeouts, rows: rows, runtime: runtime
-        ) { [inbox] in inbox.wake() }
+            name: name, commitWindow: self.commitWindow, timeouts: timeouts, rows: rows, runtime: runtime)
         imports = SessionImporter(client: client, runtime: runtime, logger: logger)
         client.postbox = self
     }
@@ -69,11 +68,12 @@ package final class SessionService: @unchecked Sendable {
         runner.open(try SessionLogLoop(self))
         if folder.hasThreads { try startThread() }
         guard let cluster else { return }
-        cluster.links.own(.replication, Lane(service: self))
+        cluster.mesh.own(.replication, Lane(service: self))
         cluster.serveStore { [inbox] request in
             if !inbox.post(.task { $0.catchUp?.serve(request, from: $0.replica) }) { request.refuse() }
         }
-        QueueSearch.answerCalls(on: cluster.links, by: self)
+        cluster.receiveRaftMessages { [weak self] deliver in self?.runInline(deliver) }
+        QueueSearch.answerCalls(on: cluster.mesh, by: self)
     }
 
     private func startThread() throws(StorageError) {
@@ -130,8 +130,17 @@ package final class SessionService: @unchecked Sendable {
     /// Lets the batches that a shard submits wait for ``endInlineTurn()``, which must follow in the same tick.
     package func beginInlineTurn() { inbox.beginDeferral() }
 
-    /// Applies the batches on the calling thread, which costs less than waking the log's; or else wakes that.
-    package func endInlineTurn() { inbox.endDeferral(hasWork: !runner.runInline()) }
+    /// Handles the batches on the calling thread, which costs less than waking the log's; or else wakes that.
+    package func endInlineTurn(mayWrite: Bool = true) {
+        inbox.endDeferral(hasWork: !runner.runInline(mayWrite: mayWrite))
+    }
+
+    /// The same for what `body` causes on the mesh's thread, which must never wait for the disk.
+    private func runInline(_ body: () -> Void) {
+        beginInlineTurn()
+        body()
+        endInlineTurn(mayWrite: false)
+    }
 
     /// Runs `body` on the log's thread, and waits for it.
     /// - Returns: nil if the thread does not run, or does not answer in time.
@@ -213,7 +222,7 @@ package final class SessionService: @unchecked Sendable {
         guard kind.isForLeader else { return client.received(kind, &input, from: endpoint) }
         let message = OutputBuffer(capacity: bytes.count)
         message.append(bytes)
-        inbox.post(.message(message, from: endpoint))
+        runInline { inbox.post(.message(message, from: endpoint)) }
     }
 }
 
@@ -228,11 +237,11 @@ extension SessionService: RowTransport {
 }
 
 extension SessionService: Postbox {
-    var peers: [MeshPeer] { cluster?.links.peers ?? [] }
+    var peers: [MeshPeer] { cluster?.mesh.peers ?? [] }
 
     func send(_ message: OutputBuffer, to endpoint: Endpoint) {
         if case .peer(let slot) = endpoint {
-            _ = cluster?.links.post(message, to: slot, lane: .replication)
+            _ = cluster?.mesh.post(message, to: slot, lane: .replication)
         } else if message.bytes.first.flatMap(MessageKind.init)?.isForLeader == true {
             inbox.post(.message(message, from: .local))
         } else {
@@ -240,7 +249,13 @@ extension SessionService: Postbox {
         }
     }
 
+    func schedule(at deadline: Int64, _ task: @escaping @Sendable () -> Void) {
+        cluster?.mesh.schedule(afterNanoseconds: deadline * 1_000_000 - runtime.read().uptimeNanoseconds) {
+            [weak self] in self?.runInline(task)
+        }
+    }
+
     func backlog(of endpoint: Endpoint) -> Int {
-        if case .peer(let slot) = endpoint { cluster?.backlog(of: slot) ?? 0 } else { delegate.backlog }
+        if case .peer(let slot) = endpoint { cluster?.mesh.replicationBacklog(of: slot) ?? 0 } else { delegate.backlog }
     }
 }

@@ -53,7 +53,7 @@ final class TickCommitter: TickCommitting, CommitOrdering {
 
     private func commitWrites() {
         commitLocal()
-        if writer.isDirty, logs.shard.hasSpareTime, !hasInlineTurn, !logs.hasPeers {
+        if writer.isDirty, logs.shard.hasSpareTime, !hasInlineTurn {
             hasInlineTurn = true
             logs.node.service?.beginInlineTurn()
         }

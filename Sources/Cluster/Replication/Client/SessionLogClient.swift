@@ -35,9 +35,7 @@ package final class SessionLogClient: @unchecked Sendable {
     let timeouts: ClusterTimeouts
     private let runtime: any Runtime
     private let rows: SharedRowLog
-    /// Makes the log's thread call ``sendDueBatch(now:)``.
-    private let wakeTimer: @Sendable () -> Void
-    /// Monotonic milliseconds by which that thread calls it without being woken.
+    /// Monotonic milliseconds at which ``sendDueBatch(at:)`` is called next.
     private var timer: Int64?
     private let lock = Monitor()
     private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
@@ -67,13 +65,9 @@ package final class SessionLogClient: @unchecked Sendable {
     private var wal: (log: SegmentLog, waiter: LogWaiter)?
     private let events = OutputBuffer()
 
-    init(
-        name: String, commitWindow: Int64, timeouts: ClusterTimeouts, rows: SharedRowLog, runtime: any Runtime,
-        wakeTimer: @escaping @Sendable () -> Void
-    ) {
+    init(name: String, commitWindow: Int64, timeouts: ClusterTimeouts, rows: SharedRowLog, runtime: any Runtime) {
         stream = BatchStream(commitWindow: commitWindow)
         self.timeouts = timeouts
-        self.wakeTimer = wakeTimer
         self.rows = rows
         self.runtime = runtime
         registration = Registration(run: runtime.random(), name: name)
@@ -149,23 +143,24 @@ package final class SessionLogClient: @unchecked Sendable {
         let number = stream.append(
             commands.bytes, urgency: state.contains(.hasPeers) ? urgency : .immediate, walSequence: walSequence,
             shard: shard, completion: completion, now: now)
-        if let deadline = stream.deadline, deadline < timer ?? .max {
-            timer = deadline
-            wakeTimer()
-        }
+        if let deadline = stream.deadline, deadline < timer ?? .max { setTimer(deadline) }
         sendBatches()
         if stream.bytes > Self.highWaterMark { publishState(now: nil) }
         return number
     }
 
-    /// Sends the open batch if it has waited long enough.
-    /// - Returns: monotonic milliseconds at which to call again; nil if no batch is open or expected.
-    func sendDueBatch(now: Int64) -> Int64? {
+    private func setTimer(_ deadline: Int64?) {
+        timer = deadline
+        if let deadline { postbox.schedule(at: deadline) { [weak self] in self?.sendDueBatch(at: deadline) } }
+    }
+
+    /// Sends the open batch if it has waited long enough, unless an earlier timer has replaced this one.
+    private func sendDueBatch(at deadline: Int64) {
         lock.withLock {
+            guard timer == deadline, case let now = runtime.now else { return }
             stream.closeIfDue(now: now)
             sendBatches()
-            timer = stream.deadline ?? (stream.expectedDeadline > now ? stream.expectedDeadline : nil)
-            return timer
+            setTimer(stream.deadline ?? (stream.expectedDeadline > now ? stream.expectedDeadline : nil))
         }
     }
 
@@ -214,6 +209,10 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Waits until all batches are confirmed, for as long as a leader serves the node.
     package func flush(milliseconds: Int64) {
         let deadline = runtime.now + milliseconds
+        lock.withLock {
+            stream.close(now: runtime.now)
+            sendBatches()
+        }
         while lock.withLock({ !stream.isEmpty && leader?.isServing == true }), runtime.now < deadline {
             runtime.sleep(milliseconds: 2)
         }
@@ -244,12 +243,7 @@ package final class SessionLogClient: @unchecked Sendable {
     }
 
     /// Call it at least twice a second.
-    package func checkTimeouts() {
-        change { _ in
-            stream.closeIfDue(now: runtime.now)
-            sendBatches()
-        }
-    }
+    package func checkTimeouts() { change { _ in sendBatches() } }
 
     // MARK: The leader
 

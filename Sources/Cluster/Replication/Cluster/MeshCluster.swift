@@ -15,8 +15,8 @@ package final class MeshCluster: Sendable {
         var isAlone = false
     }
 
+    let mesh: TCPMesh
     private let node: ClusterNode
-    private let mesh: TCPMesh
     private let snapshotBytes: Int?
     private let logger: Logger
     private let files: any FileOperations
@@ -46,7 +46,6 @@ package final class MeshCluster: Sendable {
     /// This core's member of the Raft group, if it has one.
     var raft: (any Consensus)? { member.withLock { $0.isAlone ? nil : $0.raft } }
     var view: ClusterView { node.view }
-    var links: any MeshLinks { mesh }
 
     func plan(sessions: SessionGroupFacts) -> MembershipPlan { node.plan(sessions: sessions) }
 
@@ -62,9 +61,6 @@ package final class MeshCluster: Sendable {
             group: { [weak service] in service?.client.served?.announcement.group ?? .leaderless },
             shared: { [weak service] in service?.ask { $0.sharedSessions } ?? nil })
     }
-
-    /// Bytes on the lane `replication` that the node in that slot has not acknowledged.
-    func backlog(of slot: Int) -> Int { mesh.replicationBacklog(of: slot) }
 
     /// Changes ``ClusterView/founder`` if it is `expected`.
     /// - Parameter completion: gets whether the change is committed.
@@ -131,12 +127,18 @@ package final class MeshCluster: Sendable {
         return transfer
     }
 
-    /// Accepts the other cores' Raft messages, and their requests for this core's store.
+    /// Accepts the other cores' requests for this core's store.
     /// - Parameter handler: must not block.
     func serveStore(_ handler: @escaping @Sendable (StoreRequest) -> Void) {
         mesh.acceptStreams(group: .store) { [runtime] in handler(StoreRequest(stream: $0, runtime: runtime)) }
+    }
+
+    /// Accepts the other cores' Raft messages.
+    /// - Parameter handler: calls `deliver` for each, on the mesh's thread. Must not block.
+    func receiveRaftMessages(_ handler: @escaping @Sendable (_ deliver: () -> Void) -> Void) {
         mesh.receiveRaftMessages(group: .sessionLog) { [weak self] message, id, name in
-            self?.member.withLock { $0.isAlone ? nil : $0.raft }?.receive(message, from: id, name: name)
+            guard let raft = self?.raft else { return }
+            handler { raft.runInline { raft.receive(message, from: id, name: name) } }
         }
     }
 }

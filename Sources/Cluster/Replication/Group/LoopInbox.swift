@@ -8,6 +8,11 @@ final class LoopInbox: @unchecked Sendable {
         /// For the server, with its kind.
         case message(OutputBuffer, from: Endpoint)
         case task(@Sendable (SessionLogLoop) -> Void)
+
+        var isBatch: Bool {
+            guard case .message(let message, _) = self, let kind = message.bytes.first else { return false }
+            return kind == MessageKind.batch.rawValue || kind == MessageKind.delayableBatch.rawValue
+        }
     }
 
     private let monitor = Monitor()
@@ -16,7 +21,7 @@ final class LoopInbox: @unchecked Sendable {
     private var isWoken = false
     private var checksRole = false
     private var isClosed = false
-    /// Shards that will take the messages themselves, or else wake the thread.
+    /// Threads that will take the messages themselves, or else wake the thread.
     private var deferrals = 0
 
     /// - Returns: false if the thread has ended.
@@ -69,12 +74,10 @@ final class LoopInbox: @unchecked Sendable {
         }
     }
 
-    /// - Returns: nil, having taken nothing, if anything but messages waits.
-    func takeMessages() -> [Item]? {
+    /// - Returns: nil, having taken nothing, if anything but batches waits.
+    func takeBatches() -> [Item]? {
         monitor.withLock {
-            guard !checksRole, !isClosed, items.allSatisfy({ if case .message = $0 { true } else { false } }) else {
-                return nil
-            }
+            guard !checksRole, !isClosed, items.allSatisfy(\.isBatch) else { return nil }
             isWoken = false
             return exchange(&items, with: [])
         }

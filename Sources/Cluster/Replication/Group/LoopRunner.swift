@@ -2,18 +2,19 @@ import Buffers
 import Storage
 import Synchronization
 
-/// Runs the turns of a ``SessionLogLoop``: on the log's thread, inline on a lone node's shard [ADR-0020], or on the only
-/// thread of an embedded node.
+/// Runs the turns of a ``SessionLogLoop``: on the log's thread, inline on a shard or on the mesh's thread [ADR-0020], or on
+/// the only thread of an embedded node.
 ///
 /// `@unchecked Sendable`: the loop and the variables belong to the thread that holds `turnLock`. Only the log's thread
 /// waits for that lock.
 final class LoopRunner: @unchecked Sendable {
-    /// An inline turn of this many nanoseconds has delayed the shard's clients. None follows for a hundred times as long.
+    /// An inline turn of this many nanoseconds has delayed the thread's other work. None follows for a hundred times as long.
     private static let longInlineTurn: Int64 = 1_000_000
-    /// Nanoseconds for which a shard waits for another's inline turn.
+    /// Nanoseconds for which a thread waits for another's inline turn.
     private static let maxSpin: Int64 = 50_000
 
     private let inbox: LoopInbox
+    private let runtime: any Runtime
     private let isInline = Atomic<Bool>(false)
     private let turnLock = Monitor()
     /// Set from ``open(_:)`` to ``close()``.
@@ -23,7 +24,10 @@ final class LoopRunner: @unchecked Sendable {
     /// Monotonic milliseconds at which a turn is due, where there is no thread.
     private var nextTurn: Int64 = 0
 
-    init(inbox: LoopInbox) { self.inbox = inbox }
+    init(inbox: LoopInbox, runtime: any Runtime) {
+        self.inbox = inbox
+        self.runtime = runtime
+    }
 
     func open(_ loop: SessionLogLoop) { turnLock.withLock { self.loop = loop } }
 
@@ -62,28 +66,29 @@ final class LoopRunner: @unchecked Sendable {
 
     // MARK: Inline turns
 
-    /// Applies the waiting batches on the calling thread, if the log's thread sleeps.
+    /// Handles the waiting batches and committed entries on the calling thread, if the log's thread sleeps.
     /// - Returns: false if something is left for the log's thread.
-    func runInline() -> Bool {
+    func runInline(mayWrite: Bool) -> Bool {
+        guard inbox.hasWork else { return true }
         let deadline = MonotonicClock.nanoseconds + Self.maxSpin
-        // Another shard's turn ends sooner than the log's thread wakes.
+        // Another inline turn ends sooner than the log's thread wakes.
         while isInline.exchange(true, ordering: .acquiring) {
             if MonotonicClock.nanoseconds >= deadline { return false }
         }
         defer { isInline.store(false, ordering: .releasing) }
-        return turnLock.withLockIfAvailable(runInlineTurn) ?? false
+        return turnLock.withLockIfAvailable { runInlineTurn(mayWrite: mayWrite) } ?? false
     }
 
-    private func runInlineTurn() -> Bool {
-        let began = MonotonicClock.nanoseconds
-        guard let loop, loop.isServingAlone, began >= nextInlineTurn else { return false }
+    private func runInlineTurn(mayWrite: Bool) -> Bool {
+        let began = runtime.read().uptimeNanoseconds
+        guard let loop, loop.allowsInlineRound(mayWrite: mayWrite), began >= nextInlineTurn else { return false }
         // Handling a batch wakes the inbox. The round below does that work, so the second pass takes the wake-up back.
         for _ in 0..<2 {
-            guard let messages = inbox.takeMessages() else { return false }
+            guard let messages = inbox.takeBatches() else { return false }
             handle(messages, loop)
         }
         let wait = loop.runRound(now: began / 1_000_000, isInline: true)
-        let took = MonotonicClock.nanoseconds - began
+        let took = runtime.read().uptimeNanoseconds - began
         if took >= Self.longInlineTurn { nextInlineTurn = began + 100 * took }
         return wait == nil
     }

@@ -6,7 +6,7 @@ import Sessions
 import Storage
 import Synchronization
 
-/// What the log's thread owns: the replica, the Raft member and, while this node leads, the server. It keeps them in line
+/// What the log's turns own: the replica, the Raft member and, while this node leads, the server. It keeps them in line
 /// with the node's ``SessionRole``.
 final class SessionLogLoop {
     /// Milliseconds between checks of the role, the members and missing nodes.
@@ -55,9 +55,10 @@ final class SessionLogLoop {
             nextTick = now + Self.tickInterval
             tick(now: now)
         }
-        let batchDeadline = service.client.sendDueBatch(now: now) ?? nextTick
         let roundDelay = runRound(now: now, isInline: false) ?? .max
-        return max(0, min(roundDelay, min(batchDeadline, nextTick) - runtime.now))
+        // What inline rounds have left in memory.
+        if group != nil { _ = replica?.machine.store.log.writeNow() }
+        return max(0, min(roundDelay, nextTick - runtime.now))
     }
 
     /// Why the store or the Raft log does not work on this node.
@@ -73,19 +74,28 @@ final class SessionLogLoop {
         return term.map { SharedSessions(lastDataSequence: machine.lastDataSequence, term: $0) }
     }
 
-    /// It leads without Raft.
-    var isServingAlone: Bool { role == .lone && server?.term != nil }
+    /// Whether another thread may run the next round. With Raft, that round does not touch the disk.
+    /// - Parameter mayWrite: the thread may wait for a write to the page cache.
+    func allowsInlineRound(mayWrite: Bool) -> Bool {
+        guard group != nil, let replica else { return mayWrite && role == .lone && server?.term != nil }
+        // A broadcast takes too long, and the leader reads the messages that it reports as dropped.
+        return replica.isCurrent && replica.machine.store.log.admission.isEmpty && replica.machine.broadcasts.isEmpty
+            && (server == nil || !service.delegate.wantsDroppedMessages)
+    }
 
     /// Applies committed entries, and tells the nodes.
     /// - Returns: milliseconds after which another round is due; nil if none is.
     func runRound(now: Int64, isInline: Bool) -> Int64? {
         guard let replica, let log else { return nil }
-        server?.beginRound(mayRead: !isInline)
-        let sequence = replica.advance(log)
+        let avoidsDisk = isInline && group != nil
+        server?.beginRound(mayRead: !isInline, sendsDropped: !avoidsDisk && service.delegate.wantsDroppedMessages)
+        let sequence = replica.advance(log, isInline: avoidsDisk)
+        // Closing the store waits for its readers.
+        if avoidsDisk, !replica.isCurrent { return 0 }
         if group == nil {
             log.release(through: .max)
             awaitedSequence = sequence ?? awaitedSequence
-        } else {
+        } else if !isInline {
             replica.syncIfDue(log, now: now)
         }
         replica.shareRows()
@@ -359,7 +369,7 @@ final class SessionLogLoop {
         assert(server == nil && replica.isCurrent, "One server at a time runs, on a current store.")
         let proposer = Proposer(log: log, raft: group?.raft, commitWindow: service.commitWindow, time: runtime)
         server = SessionServer(
-            replica.machine, proposer: proposer, postbox: service, delegate: service.delegate,
+            replica.machine, proposer: proposer, postbox: service,
             greetingTimeout: service.client.timeouts.greeting, runtime: runtime, logger: logger)
     }
 

@@ -1,7 +1,7 @@
 import Buffers
 import Sessions
 
-/// Keeps the nodes' lists of the shared groups' persistent members current. Confined to the log's thread.
+/// Keeps the nodes' lists of the shared groups' persistent members current. Confined to the log's turns.
 struct GroupMemberFeed {
     /// As the nodes have them.
     private var groups: [[UInt8]: GroupMembers] = [:]

@@ -2,7 +2,7 @@ import Buffers
 import DequeModule
 import Sessions
 
-/// A node that the leader serves, and what it is still to be told. Confined to the log's thread.
+/// A node that the leader serves, and what it is still to be told. Confined to the log's turns.
 final class NodeConnection {
     /// A session or delayed message that the node has not been sent.
     struct Grant {

@@ -3,7 +3,7 @@ import Consensus
 import DequeModule
 import Synchronization
 
-/// Appends a leader's entries to the log in order: through Raft, or directly on a lone node. Confined to the log's thread.
+/// Appends a leader's entries to the log in order: through Raft, or directly on a lone node. Confined to the log's turns.
 ///
 /// Entries that are not urgent wait, so that the batches of all nodes share one commit per window. [ADR-0042]
 final class Proposer {
@@ -51,12 +51,17 @@ final class Proposer {
             case .immediate: Int64.min / 2
             }
         deadline = min(due, deadline ?? due)
-        sendWaiting()
     }
 
+    /// Proposes the entries that are due. They share a commit.
     func sendWaiting() {
         guard let raft, let deadline, case let now = time.now, deadline <= now else { return }
         lastProposal = now
+        raft.runInline { send(to: raft) }
+        if waiting.isEmpty { self.deadline = nil }
+    }
+
+    private func send(to raft: any Consensus) {
         while !hasFailed, progress.uncommitted.load(ordering: .relaxed) < Self.maxUncommitted,
             log.untakenBytes < Self.maxUnapplied, let command = waiting.popFirst()
         {
@@ -67,6 +72,5 @@ final class Proposer {
                 if case .failure = result { progress.hasFailed.store(true, ordering: .releasing) }
             }
         }
-        if waiting.isEmpty { self.deadline = nil }
     }
 }

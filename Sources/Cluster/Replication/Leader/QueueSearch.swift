@@ -21,7 +21,7 @@ package enum QueueSearch {
     /// - Parameter epochs: the sessions, the most likely first.
     package static func find(id: [UInt8], in epochs: [UInt64], of service: SessionService) -> Result {
         guard let leader = service.leaderName else { return Result() }
-        guard leader != service.name, let mesh = service.cluster?.links else { return findHere(id, epochs, service) }
+        guard leader != service.name, let mesh = service.cluster?.mesh else { return findHere(id, epochs, service) }
         let request = OutputBuffer.encode { buffer in
             buffer.append(counted: id)
             buffer.append(list: epochs) { buffer.append(littleEndian: $0) }

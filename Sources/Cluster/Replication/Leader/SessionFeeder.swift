@@ -3,7 +3,7 @@ import Sessions
 import Storage
 
 /// Sends the holders their grants, and the messages in their sessions' windows: at once as they are queued, or read back
-/// from the store. An offline session's window is its unreported messages. Confined to the log's thread.
+/// from the store. An offline session's window is its unreported messages. Confined to the log's turns.
 final class SessionFeeder {
     /// Bytes on their way to a node, above which its dropped messages are only counted.
     private static let maxDroppedBacklog = 16 << 20
@@ -23,7 +23,7 @@ final class SessionFeeder {
 
     /// Gets the messages whose checksum is wrong.
     var handleDamaged: (SessionState, _ position: UInt64) -> Void = { _, _ in }
-    /// False on a shard's thread, which must not wait for the disk.
+    /// False in an inline round, which must not wait for the disk.
     var mayRead = true
     /// Whether holders get the messages that full queues drop, or only their number.
     var sendsDropped = false

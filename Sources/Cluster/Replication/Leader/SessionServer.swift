@@ -7,7 +7,7 @@ import Sessions
 import Storage
 
 /// The leader for one term: proposes the nodes' batches, admits and fences nodes, and sends them their updates. All it
-/// knows besides the machine is rebuilt from the nodes' hellos. Confined to the log's thread.
+/// knows besides the machine is rebuilt from the nodes' hellos. Confined to the log's turns.
 final class SessionServer {
     /// Milliseconds.
     private static let announcementInterval: Int64 = 250
@@ -20,7 +20,6 @@ final class SessionServer {
     private let machine: SessionMachine
     private let proposer: Proposer
     private unowned let postbox: any Postbox
-    private unowned let delegate: any SessionLogDelegate
     private let logger: Logger
     private let updates: NodeUpdates
     private let time: any TimeSource
@@ -47,7 +46,7 @@ final class SessionServer {
     private(set) var needsRepair = false
 
     init(
-        _ machine: SessionMachine, proposer: Proposer, postbox: any Postbox, delegate: any SessionLogDelegate,
+        _ machine: SessionMachine, proposer: Proposer, postbox: any Postbox,
         greetingTimeout: Int64, runtime: any Runtime, logger: Logger
     ) {
         self.greetingTimeout = greetingTimeout
@@ -57,7 +56,6 @@ final class SessionServer {
         self.proposer = proposer
         self.logger = logger
         self.postbox = postbox
-        self.delegate = delegate
         updates = NodeUpdates(machine, time: runtime)
         updates.feeder.handleDamaged = { [unowned self] in handleDamaged($0, position: $1) }
         updates.isReachable = { [unowned postbox] run in
@@ -147,9 +145,9 @@ final class SessionServer {
 
     /// Precedes the applying of entries.
     /// - Parameter mayRead: whether this round may read backlogs from the disk.
-    func beginRound(mayRead: Bool) {
+    func beginRound(mayRead: Bool, sendsDropped: Bool) {
         updates.feeder.mayRead = mayRead
-        updates.feeder.sendsDropped = delegate.wantsDroppedMessages
+        updates.feeder.sendsDropped = sendsDropped
         for node in updates.nodes.values { node.backlog = postbox.backlog(of: node.endpoint) }
         proposer.sendWaiting()
     }
@@ -157,6 +155,7 @@ final class SessionServer {
     /// Follows the store's commit.
     /// - Parameter sequence: what the WAL must have before the nodes are told; 0 if the Raft log has it.
     func endRound(awaiting sequence: UInt64, now: Int64) {
+        defer { proposer.sendWaiting() }
         if term == nil, updates.barrierToken == token { term = machine.position.sequence }
         if updates.hasMembershipChanged { disconnectFenced() }
         updates.endRound(term: term ?? 0) { held.append((sequence, $0, $1)) }

@@ -3,7 +3,7 @@ import DequeModule
 import Sessions
 import Storage
 
-/// Answers ``UnsentRequest``s, one at a time and no faster than the other members have room. Confined to the log's thread.
+/// Answers ``UnsentRequest``s, one at a time and no faster than the other members have room. Confined to the log's turns.
 struct UnsentReader {
     private static let maxMessages = 256
     /// Milliseconds between answers, in which the holder passes the messages on.

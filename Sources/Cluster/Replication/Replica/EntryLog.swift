@@ -41,6 +41,7 @@ final class EntryLog: StateMachine {
     private static let fragmentBytes = (512 << 10) - 64
     /// Beyond this the entries are dropped, and the core copies a store instead.
     private static let maxBytes = 768 << 20
+    private static let maxInlineBytes = 64 << 10
 
     private let state: Mutex<State>
     private let wake: @Sendable () -> Void
@@ -118,11 +119,17 @@ final class EntryLog: StateMachine {
     // MARK: The log's thread
 
     /// The next entries, about `maxBytes` of them. They stay here until they are released.
+    /// - Parameter inlineAfter: takes only small batches, and only if they follow this sequence.
     /// - Returns: `after` is the sequence before the first; nil until the origin is known.
-    func take(maxBytes: Int) -> (lineage: UInt64, after: UInt64, entries: [Entry])? {
+    func take(maxBytes: Int, inlineAfter: UInt64? = nil) -> (lineage: UInt64, after: UInt64, entries: [Entry])? {
         state.withLock { state in
             guard state.lineage != 0 else { return nil }
             let (after, limit) = (state.start + UInt64(state.taken.count), state.taken.bytes + maxBytes)
+            if let inlineAfter {
+                guard after == inlineAfter, state.bytes - state.taken.bytes < Self.maxInlineBytes,
+                    state.entries[state.taken.count...].allSatisfy({ $0.first == LogEntry.batchKind })
+                else { return nil }
+            }
             var entries: [Entry] = []
             while state.taken.count < state.entries.count, state.taken.bytes < limit {
                 let entry = state.entries[state.taken.count]

@@ -5,7 +5,7 @@ import Sessions
 import Storage
 
 /// This node's machine and store: applies the committed entries, and replaces the store by another core's when the log
-/// does not continue it. Confined to the log's thread. [ADR-0032]
+/// does not continue it. Confined to the log's turns. [ADR-0032]
 final class SessionReplica {
     /// Bytes of entries in one round.
     private static let roundBytes = 1 << 20
@@ -174,14 +174,15 @@ final class SessionReplica {
     // MARK: Applying
 
     /// Applies and commits one round of entries.
+    /// - Parameter isInline: applies only a few batches, and does not write them. For a current replica of a Raft log.
     /// - Returns: the WAL's sequence number, or nil if nothing was applied.
-    func advance(_ log: EntryLog) -> UInt64? {
+    func advance(_ log: EntryLog, isInline: Bool = false) -> UInt64? {
         guard failure == nil, isWritable || needsCopy,
-            let (lineage, after, entries) = log.take(maxBytes: Self.roundBytes)
-        else {
-            return nil
-        }
+            let (lineage, after, entries) = log.take(
+                maxBytes: Self.roundBytes, inlineAfter: isInline ? machine.position.sequence : nil)
+        else { return nil }
         self.lineage = lineage
+        machine.setWritesCommits(!isInline)
         do throws(SessionMachine.Failure) {
             if spool == nil, continues(lineage, after: after) { return try apply(entries, after: after) }
             let spooled: (after: UInt64, entries: [EntryLog.Entry])

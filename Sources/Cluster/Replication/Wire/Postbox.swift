@@ -13,6 +13,9 @@ protocol Postbox: AnyObject, Sendable {
     func send(_ message: OutputBuffer, to endpoint: Endpoint)
     /// Bytes that the endpoint has not handled yet.
     func backlog(of endpoint: Endpoint) -> Int
+    /// Runs a task on the mesh's thread, which has to wake anyway for what the task sends.
+    /// - Parameter deadline: monotonic milliseconds.
+    func schedule(at deadline: Int64, _ task: @escaping @Sendable () -> Void)
     /// The other nodes that are up.
     var peers: [MeshPeer] { get }
 }

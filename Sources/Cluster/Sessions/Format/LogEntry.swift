@@ -12,12 +12,15 @@ package enum LogEntry {
     /// Removes a message that the leader's store cannot give back.
     case removeDamaged(epoch: UInt64, position: UInt64)
 
+    /// The first byte of an encoded batch.
+    package static let batchKind: UInt8 = 1
+
     package var encoded: [UInt8] { OutputBuffer.encode(append) }
 
     package func append(to buffer: OutputBuffer) {
         switch self {
         case .batch(let run, let number, let commands):
-            buffer.append(1 as UInt8)
+            buffer.append(Self.batchKind)
             buffer.append(littleEndian: run)
             buffer.append(littleEndian: number)
             buffer.append(commands)
@@ -41,7 +44,7 @@ package enum LogEntry {
     package init?(_ bytes: Bytes) {
         var input = StoredReader(bytes)
         switch input.byte() {
-        case 1: self = .batch(run: input.integer(), number: input.integer(), commands: input.rest)
+        case Self.batchKind: self = .batch(run: input.integer(), number: input.integer(), commands: input.rest)
         case 2: self = .register(Registration(&input))
         case 3: self = .fence(run: input.integer(), heirs: input.list { $0.integer() })
         case 4: self = .barrier(token: input.integer())

@@ -107,6 +107,9 @@ package final class SessionMachine {
     @discardableResult
     package func commit() throws(StorageError) -> UInt64 { try state.commit() }
 
+    /// - Parameter writes: false leaves the next commits in memory until the store's next write.
+    package func setWritesCommits(_ writes: Bool) { state.writesCommits = writes }
+
     /// Marks the store as a Raft group's, or as this node's alone, with the next commit.
     package func setReplicated(_ isReplicated: Bool) { state.position.isReplicated = isReplicated }
 

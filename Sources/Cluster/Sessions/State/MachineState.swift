@@ -56,6 +56,7 @@ final class MachineState {
     var imports: [UInt64: Import] = [:]
     var changedNodes: Set<UInt64> = []
     var changedImports: Set<UInt64> = []
+    var writesCommits = true
 
     private let key = OutputBuffer()
 
@@ -154,7 +155,7 @@ final class MachineState {
             }
             value.append(littleEndian: lastDataSequence)
         }
-        return try store.commit(batch, writingNow: store.log.options.durability != .fsync)
+        return try writesCommits ? store.commit(batch, writingNow: true) : store.commitUnwritten(batch)
     }
 }
 
