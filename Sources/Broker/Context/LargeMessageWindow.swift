@@ -4,7 +4,7 @@ import DequeModule
 /// and the small ones wait for them. Pure; times are monotonic milliseconds. [ADR-0045]
 struct LargeMessageWindow {
     static let minPayload = 16 << 10
-    private static let minLimit = 1 << 20
+    private static let minLimit = 256 << 10
     /// The limit rises to the bytes that the log confirms within this time.
     private static let interval: Int64 = 250
 
