@@ -85,7 +85,7 @@ package struct ClusterSettings: Sendable {
                 "After this many bytes of changes, a snapshot replaces them in the Raft log, unless the snapshot is larger. Four times as much, "
                 + "up to 32MB, is kept for nodes that restart; a node that is further behind receives the snapshot.")
         commitWindow = keys.declare(
-            "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(8), emqx: .absent,
+            "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(3), emqx: .absent,
             doc:
                 "Under steady load, messages that arrive within this window share one replicated commit, which saves CPU time. "
                 + "An acknowledgement is delayed by up to two windows. Rounded down to milliseconds; `0` commits at once."
