@@ -1,16 +1,18 @@
 """Measures the main jobs on one node and on three cores, and a persistent session beside NATS with JetStream.
 
 make bench-jobs BENCH_ARGS="session-paced webhook"
+make bench-jobs BENCH_ARGS="session-paced --windows 0ms 1ms 8ms"
 
 200 clients publish 256 bytes of JSON with QoS 1 to the last node. CPU time is the sum over the nodes.
 """
 
+import argparse
 import contextlib
 import functools
 import json
+import os
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -36,8 +38,10 @@ class Job(NamedTuple):
     messages: int
     # Messages per second; 0 for as many as the broker takes.
     rate: int
-    # Rows per webhook request; 0 for an offline persistent session instead of a webhook.
+    # Rows per webhook request; 0 without a webhook.
     batch: int
+    has_session: bool = False
+    has_archive: bool = False
 
 
 class Result(NamedTuple):
@@ -48,12 +52,15 @@ class Result(NamedTuple):
 
 
 JOBS = {
-    "session-paced": Job(20_000, 2000, 0),
-    "session": Job(500_000, 0, 0),
+    "none-paced": Job(20_000, 2000, 0),
+    "session-paced": Job(20_000, 2000, 0, has_session=True),
+    "session": Job(500_000, 0, 0, has_session=True),
     "webhook-paced": Job(20_000, 2000, 1),
     "webhook": Job(100_000, 0, 1),
     "webhook-batched": Job(1_000_000, 0, 100),
+    "archive": Job(1_000_000, 0, 0, has_archive=True),
 }
+ARCHIVE = {"bench.yaml": 'archive: {flow: {trigger: "#"}}'}
 
 
 def webhook_rules(url: str, batch: int) -> dict[str, str]:
@@ -75,7 +82,7 @@ def try_join(node: Any, core: Any) -> bool:
 
 @contextlib.contextmanager
 def sluice(
-    count: int, rules: dict[str, str] | None = None, replicants: int = 0, **options: Any
+    count: int, rules: dict[str, str] | None = None, replicants: int = 0, window: str = "", **options: Any
 ) -> Iterator[list[Sluice]]:
     """A lone node, or a cluster of so many cores, which the replicants follow."""
     with contextlib.ExitStack() as stack:
@@ -87,7 +94,7 @@ def sluice(
         if count + replicants == 1:
             yield [start({})]
             return
-        member = starter(start)
+        member = starter(start, {"commit_window": window} if window else None)
         nodes = [member(f"core{n}") for n in range(count)]
         # A replicant waits some seconds for a cluster before it starts without one.
         with ThreadPoolExecutor(max(1, replicants)) as pool:
@@ -125,13 +132,21 @@ def measure(nodes: Sequence[Node], job: Job, topics: str = "w/%i", url: str = ""
     return Result(cpu / job.messages * 1e6, job.messages / seconds, latency["p50_us"] / 1000, latency["p99_us"] / 1000)
 
 
-def run_sluice(job: Job, count: int) -> Result:
+def run_sluice(job: Job, count: int, window: str = "") -> Result:
     if job.batch:
-        with receiver() as url, sluice(count, webhook_rules(url, job.batch)) as nodes:
+        with receiver() as url, sluice(count, webhook_rules(url, job.batch), window=window) as nodes:
             return measure(nodes, job, url=url)
-    with sluice(count) as nodes:
-        subscribe_offline(nodes[0])
+    with sluice(count, ARCHIVE if job.has_archive else None, window=window) as nodes:
+        if job.has_session:
+            subscribe_offline(nodes[0])
         return measure(nodes, job)
+
+
+def run_libcurl(job: Job) -> float:
+    """The CPU time per POST of a bare libcurl loop at the job's rate, in microseconds."""
+    with receiver() as url:
+        command = [str(TOOLS / "curl_loop"), url, str(job.messages), "1"]
+        return float(subprocess.check_output(command, env=os.environ | {"RATE": str(job.rate)}, timeout=300))
 
 
 def run_nats(job: Job) -> Result:
@@ -141,25 +156,37 @@ def run_nats(job: Job) -> Result:
 
 
 def describe(result: Result) -> str:
-    return "{:.1f} µs, {:,.0f}/s, PUBACK p50 {:.1f} ms, p99 {:.1f} ms".format(*result)
+    return "{:.1f} µs, {:,.0f}/s, PUBACK p50 {:.2f} ms, p99 {:.1f} ms".format(*result)
 
 
-def main(names: list[str]) -> None:
-    if unknown := set(names) - set(JOBS):
-        sys.exit(f"jobs.py: unknown job {', '.join(sorted(unknown))}; choose from {', '.join(JOBS)}")
-    systems: dict[str, Callable[[Job], Result]] = {
-        "one node": lambda job: run_sluice(job, 1),
-        "three cores": lambda job: run_sluice(job, 3),
-        "three NATS servers": run_nats,
+def compare(name: str, windows: list[str]) -> None:
+    job = JOBS[name]
+    systems: dict[str, Callable[[], Result]] = {
+        "one node": functools.partial(run_sluice, job, 1),
+        "three cores": functools.partial(run_sluice, job, 3),
     }
-    for name in names or JOBS:
-        job = JOBS[name]
-        chosen = list(systems)[: 2 if job.batch else 3]
-        rounds = [[systems[system](job) for system in chosen] for _ in range(RUNS)]
-        for system, runs in zip(chosen, zip(*rounds, strict=True), strict=True):
-            medians = Result(*map(statistics.median, zip(*runs, strict=True)))
-            print(f"{name}, {system}: {describe(medians)}", flush=True)
+    for window in windows:
+        systems[f"three cores, window {window}"] = functools.partial(run_sluice, job, 3, window)
+    if job.has_session:
+        systems["three NATS servers"] = functools.partial(run_nats, job)
+    rounds = [[run() for run in systems.values()] for _ in range(RUNS)]
+    for system, runs in zip(systems, zip(*rounds, strict=True), strict=True):
+        medians = Result(*map(statistics.median, zip(*runs, strict=True)))
+        print(f"{name}, {system}: {describe(medians)}", flush=True)
+    if job.batch and job.rate:
+        print(f"{name}, bare libcurl: {statistics.median(run_libcurl(job) for _ in range(RUNS)):.1f} µs", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("jobs", nargs="*", metavar="JOB", help=", ".join(JOBS))
+    parser.add_argument("--windows", nargs="+", default=[], help="further values of cluster.commit_window")
+    options = parser.parse_args()
+    if unknown := set(options.jobs) - set(JOBS):
+        parser.error(f"unknown job {', '.join(sorted(unknown))}; choose from {', '.join(JOBS)}")
+    for name in options.jobs or JOBS:
+        compare(name, options.windows)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main()

@@ -8,7 +8,9 @@ Prints one line for each row. Everything stays on the loopback interface. SLUICE
 
 import argparse
 import contextlib
+import json
 import os
+import queue
 import signal
 import statistics
 import sys
@@ -23,6 +25,7 @@ from support.access import BUILT_IN, connack, token  # noqa: E402
 from support.broker import Sluice, free_port  # noqa: E402
 from support.certificates import make_certificates  # noqa: E402
 from support.cluster import cores, join, rule_ids, starter, status  # noqa: E402
+from support.http_receiver import FaultyReceiver, Request  # noqa: E402
 from support.mqtt import Client, unique  # noqa: E402
 from support.rule_texts import republish_rule  # noqa: E402
 from support.tls import TLSClient, trusting  # noqa: E402
@@ -114,6 +117,30 @@ def stop_together(start: Start) -> str:
         return median(lambda: [node.exit_code() for node in nodes])
 
 
+def single_message(start: Start) -> str:
+    """On three cores, five messages a second: until the PUBACK, and until the last of three webhooks has the row."""
+    arrivals: queue.SimpleQueue[float] = queue.SimpleQueue()
+
+    def note(_request: Request, _number: int) -> None:
+        arrivals.put(time.monotonic())
+
+    receiver = FaultyReceiver(note).start()
+    # Each core sends one of the three.
+    rule = {"sql": 'SELECT payload FROM "w"', "actions": [{"webhook": f"{receiver.url}/{name}"} for name in "abc"]}
+    rules = {"r.yaml": json.dumps({"version": 2, "rules": {"r": rule}})}
+    nodes = cores(starter(start), "n1", "n2", "n3", rules=rules)
+    acknowledgements, rows = [], []
+    with contextlib.ExitStack() as stack, Client(nodes[-1].port, unique()) as client:
+        stack.callback(receiver.stop)
+        for _ in range(60):
+            began = time.monotonic()
+            client.publish("w", "x", qos=1)
+            acknowledgements.append(time.monotonic() - began)
+            rows.append(max(arrivals.get(timeout=30) for _ in range(3)) - began)
+            time.sleep(0.2)
+    return f"PUBACK {statistics.median(acknowledgements) * 1000:.1f} ms, rows {statistics.median(rows) * 1000:.1f} ms"
+
+
 ROWS = {
     row.__name__.replace("_", "-"): row
     for row in (
@@ -124,6 +151,7 @@ ROWS = {
         join_with_dead_member,
         connect_after_freeze,
         stop_together,
+        single_message,
     )
 }
 

@@ -1,5 +1,6 @@
 // The least that libcurl needs for a POST: a multi loop over epoll that does nothing else.
 //   curl_loop URL COUNT CONCURRENCY [CA_FILE 1.1|2]    prints its CPU time per request, in microseconds
+// With RATE in the environment, it starts that many requests a second.
 #include <curl/curl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,6 +55,9 @@ int main(int argc, char **argv) {
         }
         curl_multi_add_handle(multi, easy);
     }
+    long interval = getenv("RATE") ? 1e9 / atof(getenv("RATE")) : 0;
+    struct timespec due;
+    clock_gettime(CLOCK_MONOTONIC, &due);
     clock_t began = clock();
     while (done < count) {
         struct epoll_event events[256];
@@ -67,6 +71,11 @@ int main(int argc, char **argv) {
             if (message->data.result != CURLE_OK) return fprintf(stderr, "%s\n", curl_easy_strerror(message->data.result)), 1;
             CURL *easy = message->easy_handle;
             curl_multi_remove_handle(multi, easy);
+            if (interval) {
+                due.tv_sec += (due.tv_nsec + interval) / 1000000000;
+                due.tv_nsec = (due.tv_nsec + interval) % 1000000000;
+                clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &due, NULL);
+            }
             if (started++ < count) curl_multi_add_handle(multi, easy);
         }
     }
