@@ -60,7 +60,7 @@ final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
         logs.writer.reportsQueued = logs.shard.rules.events.wantsQueued && !state.contains(.lacksQueuedEvents)
         if unroutedRouter != nil, gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         committer.arrangeWake(state)
-        if exchange(&service, with: state.intersection([.served, .hasPeers])) != service, service.contains(.served) {
+        if exchange(&service, with: state.service) != service, service.contains(.served) {
             logs.shard.scheduler.resume { [unowned self] in catchUp() }
         }
     }

@@ -43,6 +43,8 @@ package struct SessionLogState: OptionSet, Sendable {
     /// The cluster may be below ``ClusterFeatures/queuedEvents``.
     package static let lacksQueuedEvents = SessionLogState(rawValue: 1 << 31)
 
+    /// Whether the node is served, and whether it has peers.
+    package var service: SessionLogState { intersection([.served, .hasPeers]) }
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.
     package var delaysWrites: Bool { !isDisjoint(with: [.behind, .lacksFilters]) && !refusesWrites }
