@@ -33,6 +33,7 @@ LAYERS = {
         "Tables",
         "Split",
         "Compile",
+        "Transform",
         "Templates",
         "Filters",
         "Advice",

@@ -20,11 +20,4 @@ extension StoredValue {
             }
         }
     }
-
-    /// An object whose members are sorted by their keys' bytes.
-    package init(members: [String: StoredValue]) {
-        self = .object(
-            members.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
-                .sorted { $0.key.lexicographicallyPrecedes($1.key) })
-    }
 }

@@ -19,5 +19,5 @@ extension AccessCatalogue {
             DatabaseAuthorizer<MySQLServer>.Options.self,
             DatabaseAuthorizer<RedisServer>.Options.self,
         ],
-        functions: .ruleEngine)
+        compileAttribute: AttributeExpression.variform)
 }

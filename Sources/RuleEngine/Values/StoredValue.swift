@@ -31,6 +31,13 @@ package struct StoredMember: Hashable, Sendable {
 }
 
 extension StoredValue {
+    /// An object whose members are sorted by their keys' bytes.
+    package init(members: [String: StoredValue]) {
+        self = .object(
+            members.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
+                .sorted { $0.key.lexicographicallyPrecedes($1.key) })
+    }
+
     package init(_ value: Value) {
         switch value.kind {
         case .undefined: self = .undefined

@@ -64,6 +64,15 @@ extension Value {
         return .object(UnsafeBufferPointer(copy))
     }
 
+    /// The object with the defaults that another one has, such as the zeros of a protobuf message.
+    func withDefaults(of other: Value, in arena: Arena) throws(EvaluationError) -> Value {
+        guard other.kind == .object, other.flag == 2, let start = other.pointer else { return self }
+        let storage = try arena.allocate(Member.self, count: members.count + 1)
+        _ = storage.initialize(from: members)
+        storage[members.count] = start.assumingMemoryBound(to: Member.self)[Int(other.count)]
+        return .object(endingWithDefaults: UnsafeBufferPointer(storage))
+    }
+
     func appending(_ value: Value, in arena: Arena) throws(EvaluationError) -> Value {
         let elements = self.elements
         let copy = try arena.allocate(Value.self, count: elements.count + 1)

@@ -202,6 +202,13 @@ extension Value {
     /// What has a name to compare with text: a boolean, null or an atom.
     @inline(__always) var isName: Bool { kind == .boolean || kind == .null || kind == .atom }
 
+    /// Of a boolean, or of the text `true` or `false`.
+    var truthValue: Bool? {
+        if kind == .boolean { return boolean }
+        if compareBytes(bytes, Value.string("true").bytes) == 0 { return true }
+        return compareBytes(bytes, Value.string("false").bytes) == 0 ? false : nil
+    }
+
     /// The text of an undefined value, null, a boolean or an atom.
     var name: Bytes {
         switch kind {

@@ -63,7 +63,7 @@ def test_expressions_set_attributes_from_connect(sluice, client):
         ("tokens(clientid", "expected ','"),
         ("nope(clientid)", "is not a function"),
         ("clientId", "is not a variable"),
-        ("lower()", "is not a variable"),
+        ("lower()", "lower does not take 0 arguments"),
     ],
 )
 def test_a_wrong_expression_is_an_error_with_its_place(tmp_path, expression, message):

@@ -1,5 +1,4 @@
 package import ConfigSchema
-import JSONTree
 
 /// An entry of `mqtt.client_attrs_init`: sets one attribute from what a client sends, before it is authenticated.
 package struct AttributeInitializer: Sendable {
@@ -7,14 +6,12 @@ package struct AttributeInitializer: Sendable {
     let expression: AttributeExpression
 
     package init(_ keys: KeySection, catalogue: AccessCatalogue) {
-        let type = FieldType<AttributeExpression>.compiled("an expression") { text throws(AccessRuleError) in
-            try AttributeExpression(text, catalogue.functions)
-        }
+        let type = FieldType<AttributeExpression>.compiled("an expression", catalogue.compileAttribute)
         expression = keys.declare(
             Field(
                 "expression", type, .required,
                 doc: "An expression such as `nth(1, tokens(clientid, '-'))`. An empty result sets nothing."),
-            placeholder: .literal(.null))
+            placeholder: .empty)
         name = keys.declare(
             "set_as_attr", FieldType.string.limited("a name of letters, digits, - and _", ClientAttributes.isName),
             .required, doc: "The attribute's name.")
@@ -30,8 +27,8 @@ package struct AttributeInitializer: Sendable {
                 ["cn": .commonName, "dn": .subject][variable] ?? AccessTemplate.Placeholder(name: variable)
             return placeholder.flatMap(request.value).flatMap { String(validating: $0, as: UTF8.self) }
         }
-        guard let value, value != "", value.items == nil else { return }
-        request.attributes[name] = value.string ?? value.text
+        guard let value, !value.isEmpty else { return }
+        request.attributes[name] = value
     }
 }
 

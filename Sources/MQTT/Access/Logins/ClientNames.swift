@@ -13,13 +13,3 @@ package struct ClientNames: Sendable {
         }
     }
 }
-
-extension AttributeExpression {
-    fileprivate var variables: [String] {
-        switch self {
-        case .literal: []
-        case .variable(let name): [name]
-        case .array(let items), .call(_, let items, _): items.flatMap(\.variables)
-        }
-    }
-}
