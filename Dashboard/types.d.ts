@@ -485,6 +485,7 @@ interface PayloadReport {
 interface PayloadCheck {
   id: string;
   name: string;
+  kind: string;
   topics: string[];
   format?: string;
   schema?: string;

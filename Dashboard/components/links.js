@@ -81,7 +81,7 @@ export function sinkLink(id, name = displayName(id)) {
   return link(href("actions", id), name);
 }
 
-/** @param {string} id a declaration's or a validation's */
+/** @param {string} id of a declaration, a validation or a transformation */
 export function payloadCheckLink(id) {
   return link(href("topics", "", { tab: "payloads" }), id.replace(/^\w+:/, ""));
 }

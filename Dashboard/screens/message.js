@@ -93,7 +93,9 @@ function description(step) {
 /** @param {TraceStep} step */
 function stepView(step) {
   const link =
-    step.outcome === "invalid" ? payloadCheckLink : ({ rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink);
+    step.outcome === "invalid" || step.outcome === "transformed"
+      ? payloadCheckLink
+      : ({ rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink);
   const [tone, text] = outcome(step.outcome);
   return h(
     "div",
@@ -121,7 +123,9 @@ function notRecorded(howToRecord) {
 function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, coverage = [], recorded }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
-  const arrivals = steps.filter((step) => step.stage === "received" && step.cause !== "pass");
+  const arrivals = steps.filter(
+    (step) => step.stage === "received" && step.cause !== "pass" && step.outcome !== "transformed",
+  );
   const isUnpublished =
     arrivals.length > 0 && arrivals.every((step) => ["delayed", "refused", "invalid"].includes(step.outcome));
   // Each stage needs an element of its own.
@@ -221,7 +225,7 @@ function messageView(row) {
 async function rejectedRow(id, signal) {
   /** @type {ArchivePage} */
   const { data } = await post("archive/query", { id, events: ["message.dropped"], limit: 1, decode: true }, signal);
-  return data.find((row) => row.reason === "validation_failed");
+  return data.find((row) => row.reason === "validation_failed" || row.reason === "transformation_failed");
 }
 
 /** @param {Page} page */

@@ -257,6 +257,23 @@ struct RuleUpgradeTests {
         #expect(try upgrade(file(", name: anonymous")).isValid)
     }
 
+    @Test func `a transformation's sole true stays text`() throws {
+        func file(_ version: Int, _ value: String) -> String {
+            """
+            version: \(version)
+            message_transformation:
+              transformations:
+                - name: t
+                  topics: t
+                  failure_action: drop
+                  operations:
+                    - {key: payload.ok, value: \(value)}
+                    - {key: retain, value: true}
+            """
+        }
+        #expect(try rewritten(file(1, "true")) == file(2, #""'true'""#))
+    }
+
     @Test func `a validation has the version of its file, also in its hash`() {
         func file(_ version: Int) -> String {
             """

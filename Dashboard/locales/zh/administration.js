@@ -294,6 +294,7 @@ export default {
   "Use up to 128 letters, digits and _ - . Do not begin with - or a dot.": "最多 128 个英文字母、数字和 _ - .，不能以 - 或 . 开头。",
   "Used by": "使用者",
   "User name pattern": "用户名正则表达式",
+  Transformation: "消息转换",
   Validation: "验证",
   Value: "值",
   "With enable_authn: false, {listeners} will still accept every client.":

@@ -299,6 +299,8 @@ export default {
   "The other nodes serve the clients. The table of links, disks and clocks shows the fault.":
     "客户端由其他节点提供服务。故障详情见“连接、磁盘和时钟”表。",
   "the payload is invalid": "Payload 无效",
+  "a transformation failed": "消息转换失败",
+  Transformed: "已转换",
   "the payload is not UTF-8 as declared": "消息内容不是所声明的 UTF-8",
   "the QoS is not supported": "不支持该 QoS",
   "the WebSocket closed without a DISCONNECT": "WebSocket 未发送 DISCONNECT 即关闭",

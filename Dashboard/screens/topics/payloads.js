@@ -1,4 +1,4 @@
-// The declarations and validations, with their counts and their latest errors.
+// The declarations, validations and transformations, with their counts and their latest errors.
 
 import { get, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
@@ -10,8 +10,8 @@ import { emptyState, liveRegion, missingNodes } from "../../components/states.js
 import { table } from "../../components/table.js";
 
 /** @param {PayloadCheck} check */
-function format({ format: name, schema, message }) {
-  if (!name) return t("Validation");
+function format({ kind, format: name, schema, message }) {
+  if (!name) return kind === "transformation" ? t("Transformation") : t("Validation");
   const type = [schema, message].filter(Boolean).join(" · ");
   return [name, type && h("small", { class: "below muted" }, type)];
 }

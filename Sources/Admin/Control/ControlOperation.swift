@@ -108,7 +108,7 @@ package enum ControlOperations {
         MetricOperations.all, OverviewOperations.all,
         SessionLogOperations.all, ChainOperations.all,
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
-        ForgetKeyOperations.all, PayloadOperations.all, DoctorOperations.all,
+        ForgetKeyOperations.all, PayloadOperations.all, TransformationOperations.all, DoctorOperations.all,
         LoginCheck.all, DelayedOperations.all, RetainedPreviews.all, SecretOperations.all,
     ].flatMap { $0 }
 }

@@ -161,6 +161,7 @@ package final class ActiveRules: Sendable {
                 .rules(replacing: state.rules, &changes)
                 host.activator.activate(
                     state.rules, validations: loaded.definition.validations,
+                    transformations: loaded.definition.transformations,
                     generation: generation.map { Int($0.number) } ?? state.installs, of: outline, version,
                     installed: { installation.confirmEdits() }, drained: { installation.confirm() })
                 sources.install(
@@ -279,6 +280,6 @@ package final class ActiveRules: Sendable {
     /// In the order of the files.
     package var ruleStatuses: [RuleStatus] { host.ruleStatuses }
 
-    /// The declarations, and then the validations.
+    /// The declarations, the validations and the transformations, in this order.
     package var checkStatuses: [CheckStatus] { host.checkStatuses }
 }

@@ -26,7 +26,7 @@ package struct MessageInjector: Sendable {
         case accepted(id: String, hadSubscribers: Bool)
         /// The message itself is at fault.
         case invalid(String)
-        /// A declaration or a validation has refused its payload.
+        /// A declaration, a validation or a transformation has refused it.
         /// - fault: has member names of the payload.
         case rejected(String, fault: String)
         /// It may be sent again. Some subscribers may have it already.
@@ -160,20 +160,24 @@ package struct MessageInjector: Sendable {
     }
 
     /// The admission test, for the topic that remains after `rewrite` rules and `$delayed`. Callers are not told apart, so
-    /// the producer is the topic's rules.
+    /// the producer is the topic's transformations or rules.
     private static func test(_ draft: Draft, _ publisher: Publisher, on shard: Shard)
         -> (obstacle: PublishAdmission.Obstacle?, producer: PublishAdmission.Producer?)
     {
         var demand = PublishAdmission.Demand()
+        var rerouting: PublishAdmission.Producer?
         withBytes(draft.topic) { given in
             shard.topics.resolve(given, publisher: publisher) { resolution in
                 guard case .topic(let topic, let dueAt) = resolution else { return }
                 let route = dueAt == nil ? shard.routes.route(for: topic).takeUnretainedValue() : nil
                 demand = shard.admission.demand(of: route, topic: topic, qos: draft.qos, isRetained: draft.isRetained)
+                if let checks = route?.checks, checks.changesRouting {
+                    rerouting = .transformations(ObjectIdentifier(checks))
+                }
             }
         }
         if draft.bypassesRules { demand.rules = nil }
-        let producer = PublishAdmission.Producer(demand.rules)
+        let producer = rerouting ?? PublishAdmission.Producer(demand.rules)
         return (shard.admission.obstacle(to: demand, of: producer), producer)
     }
 
@@ -204,7 +208,8 @@ package struct MessageInjector: Sendable {
             return switch rejection {
             case .invalidTopic: .invalid("the special topic is invalid")
             case .delayedStoreFull: .failed("the delayed message store is full")
-            case .invalidPayload(_, let fault): .rejected(rejection.explanation, fault: fault)
+            case .invalidPayload(_, let fault), .failedTransformation(_, let fault):
+                .rejected(rejection.explanation, fault: fault)
             }
         }
         if outcome.storage.contains(.refused), draft.qos > 0 { return notStored }

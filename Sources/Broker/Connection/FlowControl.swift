@@ -29,18 +29,19 @@ final class FlowControl {
     ///   - beginsFlow: its effects should share one commit with a QoS 2 flow.
     /// - Returns: false if it is paused.
     @inline(never)
-    func admit(_ packet: PublishView, topic: Bytes, route: Route?, beginsFlow: Bool, from connection: Connection)
-        -> Bool
-    {
-        var demand = admission.demand(of: route, topic: topic, qos: packet.qos.rawValue, isRetained: packet.isRetained)
+    func admit(
+        topic: Bytes, qos: UInt8, isRetained: Bool, payloadBytes: Int, route: Route?, beginsFlow: Bool,
+        from connection: Connection
+    ) -> Bool {
+        var demand = admission.demand(of: route, topic: topic, qos: qos, isRetained: isRetained)
         // Other clients' messages have caused broadcasts by these rules, which this one's may not.
         if beginsFlow || congestion.isBroadcastQueueLong, admission.isChargedForBroadcasts(.init(demand.rules)) {
             demand.isBroadcast = true
         }
-        let sink = packet.qos == .atMostOnce ? nil : admission.overfullSink(of: demand.rules)
+        let sink = qos == 0 ? nil : admission.overfullSink(of: demand.rules)
         demand.rules = nil
         demand.shards = 0
-        demand.isLarge = packet.payload.count >= LargeMessageWindow.minPayload
+        demand.isLarge = payloadBytes >= LargeMessageWindow.minPayload
         demand.nodes &= congestion.overfullNodes
         guard let obstacle = sink ?? admission.obstacle(to: demand) else { return true }
         pause(connection, for: .noRoom, until: obstacle)

@@ -192,9 +192,11 @@ final class PublishHandler {
             cached = cached ?? routes.read(topic, hash: hash)
             let route = dueAt == nil ? cached?.takeUnretainedValue() : nil
             let beginsFlow = packet.qos == .exactlyOnce && session.isPersistent
-            guard flow.admit(packet, topic: topic, route: route, beginsFlow: beginsFlow, from: connection) else {
-                return
-            }
+            guard
+                flow.admit(
+                    topic: topic, qos: packet.qos.rawValue, isRetained: packet.isRetained,
+                    payloadBytes: packet.payload.count, route: route, beginsFlow: beginsFlow, from: connection)
+            else { return }
         }
         var replies = ReplyRight.unchecked
         // Reading a route may reveal a rule that the shard has not installed yet.
@@ -223,27 +225,89 @@ final class PublishHandler {
                 isRetained: packet.isRetained, isDuplicate: packet.isDuplicate),
             id: context.nextMessageID(), uncountedPublisher: session.uncountedPublisher)
         message.traits.isReplyAuthorized = replies == .authorized
-        var publication = Publication()
         if packet.qos == .exactlyOnce {
             guard try beginExactlyOnce(packet, message, session, connection) else { return }
         }
         let route = cached ?? routes.read(topic, hash: hash)
-        if congestion.mayRefuseMessages, packet.qos != .atMostOnce,
-            wouldBeRefused(packet, on: dueAt == nil ? route.takeUnretainedValue() : nil, session)
-        {
-            payloads.noteRefused(message, on: route.takeUnretainedValue())
-            return refuseUnstored(packet, isCounted: false, session, connection)
+        if route._withUnsafeGuaranteedRef({ $0.transforms }), let checks = route.takeUnretainedValue().checks {
+            return transform(packet, message, checks, dueAt: dueAt, session, connection)
         }
-        connection.reader.countMessage(qos: packet.qos.rawValue)
-        context.counters.countReceived(qos: packet.qos.rawValue)
+        guard accept(packet, as: message, on: route, dueAt: dueAt, session, connection) else { return }
         if let failure = route._withUnsafeGuaranteedRef({ payloads.refusal(of: message, on: $0, isFromClient: true) }) {
             return refuse(packet, for: failure, session, connection)
         }
-        if packet.qos == .exactlyOnce, session.isPersistent {
-            // The flow is written even if nothing else is. [MQTT-4.1.0-1]
-            publication.storage = [.written, .logged]
-            inboundFlows?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
+        let publication = beginFlow(of: packet, &message, session)
+        deliver(packet, as: message, publication, on: route, dueAt: dueAt, session, connection)
+    }
+
+    /// The rest of `publish` for a topic with transformations. Their result decides what the message needs.
+    @inline(never)
+    private func transform(
+        _ packet: PublishView, _ original: MessageView, _ checks: TopicChecks, dueAt: Int64?, _ session: Session,
+        _ connection: Connection
+    ) {
+        payloads.withDraft(of: original, checks, isFromClient: true) { draft in
+            var message = draft.message
+            let route = routes.route(for: message.topic)
+            if congestion.holdsMessages, checks.changesRouting,
+                !flow.admit(
+                    topic: message.topic, qos: message.traits.qos, isRetained: message.traits.isRetained,
+                    payloadBytes: message.payload.count, route: dueAt == nil ? route.takeUnretainedValue() : nil,
+                    beginsFlow: packet.qos == .exactlyOnce && session.isPersistent, from: connection)
+            {
+                // The packet is parsed again after the pause.
+                if packet.qos == .exactlyOnce { _ = session.awaitingRelease.remove(packet.packetIdentifier) }
+                return
+            }
+            guard accept(packet, as: message, on: route, dueAt: dueAt, session, connection) else { return }
+            if let failure = payloads.refusal(of: original, as: draft, checks, isFromClient: true) {
+                return refuse(packet, for: failure, session, connection)
+            }
+            // A resent message is recognised by what the client has sent: its result may have another time in it.
+            var sent = original
+            let publication = beginFlow(of: packet, &sent, session)
+            message.id = sent.id
+            let current = routes.route(for: message.topic)
+            deliver(packet, as: message, publication, on: current, dueAt: dueAt, session, connection)
         }
+    }
+
+    /// Counts a message as received, or refuses it because it could not be stored.
+    @inline(__always)
+    private func accept(
+        _ packet: PublishView, as message: MessageView, on route: Unmanaged<Route>, dueAt: Int64?, _ session: Session,
+        _ connection: Connection
+    ) -> Bool {
+        if congestion.mayRefuseMessages, packet.qos != .atMostOnce,
+            wouldBeRefused(packet, as: message, on: dueAt == nil ? route.takeUnretainedValue() : nil, session)
+        {
+            payloads.noteRefused(message, on: route.takeUnretainedValue())
+            refuseUnstored(packet, isCounted: false, session, connection)
+            return false
+        }
+        connection.reader.countMessage(qos: packet.qos.rawValue)
+        context.counters.countReceived(qos: packet.qos.rawValue)
+        return true
+    }
+
+    /// The QoS 2 flow of a persistent session is written even if nothing else is. [MQTT-4.1.0-1]
+    @inline(__always)
+    private func beginFlow(of packet: PublishView, _ message: inout MessageView, _ session: Session) -> Publication {
+        var publication = Publication()
+        guard packet.qos == .exactlyOnce, session.isPersistent else { return publication }
+        publication.storage = [.written, .logged]
+        inboundFlows?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
+        return publication
+    }
+
+    /// Delays or dispatches an accepted message, and acknowledges its packet.
+    @inline(__always)
+    private func deliver(
+        _ packet: PublishView, as message: MessageView, _ publication: Publication, on route: Unmanaged<Route>,
+        dueAt: Int64?, _ session: Session, _ connection: Connection
+    ) {
+        var message = message
+        var publication = publication
         setExpiry(of: &message, packet)
         if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
         let hadSubscribers = forward(message, &publication, on: route, connection)
@@ -272,7 +336,9 @@ final class PublishHandler {
         _ packet: PublishView, topic: Bytes, hash: UInt64, cached: Unmanaged<Route>?, _ connection: Connection
     ) -> ReplyRight? {
         guard let responseTopic = PublishView.responseTopic(in: packet.properties) else { return .unchecked }
-        let hasRules = (cached ?? routes.read(topic, hash: hash))._withUnsafeGuaranteedRef { $0.rules != nil }
+        let hasRules = (cached ?? routes.read(topic, hash: hash))._withUnsafeGuaranteedRef {
+            $0.rules != nil || $0.transforms
+        }
         guard hasRules, rules.hasReplies else { return .unchecked }
         return authorizer.mayReply(to: responseTopic, qos: packet.qos.rawValue, for: connection)
             .map { $0 ? .authorized : .denied }
@@ -341,8 +407,8 @@ final class PublishHandler {
         var (message, publication) = (message, publication)
         let properties = context.buffers.take()
         defer { context.buffers.giveBack(properties) }
-        if packet.properties.count > 0, PublishView.needsRewriting(packet.properties) {
-            PublishView.forwardableProperties(of: packet.properties, to: properties)
+        if message.properties.count > 0, PublishView.needsRewriting(message.properties) {
+            PublishView.forwardableProperties(of: message.properties, to: properties)
             message.properties = properties.bytes
         }
         guard let effect = topics.delay(message, until: dueAt) else {
@@ -354,22 +420,26 @@ final class PublishHandler {
         connection.writer.answer(packet, .success)
     }
 
-    /// MQTT 5 gets 0x99 also before a DISCONNECT, so that it does not send the message again. MQTT 3 can only be
-    /// acknowledged or closed. [MQTT-3.4.2.1] [MQTT-3.5.2.1]
+    /// MQTT 5 gets 0x99, or 0x83 for a transformation, also before a DISCONNECT, so that it does not send the message
+    /// again. MQTT 3 can only be acknowledged or closed. [MQTT-3.4.2.1] [MQTT-3.5.2.1]
     @inline(never)
     private func refuse(_ packet: PublishView, for failure: CheckFailure, _ session: Session, _ connection: Connection)
     {
         // Nothing of the flow is stored yet. [MQTT-4.3.3-9]
         if packet.qos == .exactlyOnce { _ = session.awaitingRelease.remove(packet.packetIdentifier) }
+        let isInvalid = failure.check.transformation == nil
+        let code: ReasonCode = isInvalid ? .payloadFormatInvalid : .implementationSpecificError
         if connection.isV5 {
-            connection.writer.answer(packet, .payloadFormatInvalid, because: failure.rejection.fullExplanation)
+            connection.writer.answer(packet, code, because: failure.rejection.fullExplanation)
         } else if failure.action != .disconnect {
             connection.writer.answer(packet, .success)
         }
         guard failure.action != .disconnect else {
             return connection.close(
-                reason: "validation_failed", code: .payloadFormatInvalid,
-                detail: "The payload is invalid under \(failure.check.title).")
+                reason: isInvalid ? "validation_failed" : "transformation_failed", code: code,
+                detail: isInvalid
+                    ? "The payload is invalid under \(failure.check.title)."
+                    : "The transformation \(failure.check.name) has failed.")
         }
         // The publisher waits for the messages that rules derive from its events.
         if pipeline.hasDeferred, let obstacle = pipeline.publishDeferred().obstacle {
@@ -448,9 +518,12 @@ final class PublishHandler {
     /// again. The refusal is counted. [MQTT-3.4.2.1]
     /// - Parameter route: nil for a delayed message.
     @inline(never)
-    private func wouldBeRefused(_ packet: PublishView, on route: Route?, _ session: Session) -> Bool {
+    private func wouldBeRefused(_ packet: PublishView, as message: MessageView, on route: Route?, _ session: Session)
+        -> Bool
+    {
         let isRefused = storage?.refuses(
-            on: route, qos: packet.qos.rawValue, isRetained: packet.isRetained, hasPayload: packet.payload.count > 0,
+            on: route, qos: message.traits.qos, isRetained: message.traits.isRetained,
+            hasPayload: message.payload.count > 0,
             beginsFlow: packet.qos == .exactlyOnce && session.isPersistent)
         guard isRefused == true else { return false }
         context.counters.storageRefused.add(1)

@@ -36,7 +36,7 @@ final class ShardCounters: Sendable {
     let sentQoS2 = Counter()
     let messagesAcked = Counter()
     /// By ``MessageDropReason``.
-    private let messagesDropped = InlineArray<8, Counter> { _ in Counter() }
+    private let messagesDropped = InlineArray<16, Counter> { _ in Counter() }
     let messagesRedispatched = Counter()
     let forwardedOut = Counter()
     let forwardedIn = Counter()
@@ -53,6 +53,9 @@ final class ShardCounters: Sendable {
     /// Messages on topics with a declaration or a validation.
     let validationSucceeded = Counter()
     let validationFailed = Counter()
+    /// Messages on topics with a transformation.
+    let transformationSucceeded = Counter()
+    let transformationFailed = Counter()
     let subscriptionsOverQuota = Counter()
     /// Messages that came when the queues of all clients together were full.
     let allQueuesFull = Counter()
@@ -161,6 +164,8 @@ final class ShardCounters: Sendable {
             ("messages.dropped.topic_refused", topicsRefused.current),
             ("messages.validation_succeeded", validationSucceeded.current),
             ("messages.validation_failed", validationFailed.current),
+            ("messages.transformation_succeeded", transformationSucceeded.current),
+            ("messages.transformation_failed", transformationFailed.current),
             ("client.subscribe.quota_exceeded", subscriptionsOverQuota.current),
             ("client.connect", connects.current), ("client.connack.error", connectsRefused.current),
             ("client.send_timeout", sendTimeouts.current),

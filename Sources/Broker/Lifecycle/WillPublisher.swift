@@ -126,7 +126,7 @@ final class WillPublisher {
             connectedAt: session.connectedAt, at: context.now)
         authorize(due) { [self] isAllowed in
             if !isAllowed { context.counters.willsDenied.add(1) }
-            done(isAllowed ? publish(will, of: session) : [])
+            done(isAllowed ? publish(will, of: session, access: due.client) : [])
         }
     }
 
@@ -178,12 +178,14 @@ final class WillPublisher {
     /// The will's time of receipt and its expiry count from its publication. [MQTT-3.1.3.2.4]
     /// A retained will that comes after a retained message of its client's next connection is dropped, because subscribers
     /// would take it for the newer one. [!MQTT-3.1.2-8]
-    private func publish(_ will: Will, of session: Session) -> StorageEffect {
+    /// - Parameter access: a will that has been stored lacks it, and transformations need its mountpoint and attributes.
+    private func publish(_ will: Will, of session: Session, access: ClientAccess?) -> StorageEffect {
         let publisher = will.message.header.publisher.map { client in
             let connectedAt = will.message.traits.receivedAt
             return Publisher(
                 client,
-                writer: RetainedWriter(client: client.clientIDValue.bytes, connectedAt: connectedAt, isWill: true))
+                writer: RetainedWriter(client: client.clientIDValue.bytes, connectedAt: connectedAt, isWill: true),
+                access: access)
         }
         return withExtendedLifetime((will.message, publisher)) {
             var view = will.message.view

@@ -36,6 +36,7 @@ enum MessageDropReason: Int, CaseIterable {
     case nodeDown
     /// A declaration or a validation has refused its payload.
     case validationFailed
+    case transformationFailed
     // Always 0. Their counters are part of the released interface.
     case nodeQueueFull, nodeRemoved
 
@@ -47,6 +48,7 @@ enum MessageDropReason: Int, CaseIterable {
         case .deleted: "deleted"
         case .nodeDown: "node_down"
         case .validationFailed: "validation_failed"
+        case .transformationFailed: "transformation_failed"
         case .nodeQueueFull: "node_queue_full"
         case .nodeRemoved: "node_removed"
         }

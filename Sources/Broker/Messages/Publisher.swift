@@ -75,10 +75,11 @@ final class Publisher: @unchecked Sendable {
     }
 
     /// The same client, for its will or a delayed message.
-    convenience init(_ publisher: Publisher, writer: RetainedWriter?) {
+    convenience init(_ publisher: Publisher, writer: RetainedWriter?, access: ClientAccess? = nil) {
         self.init(
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
-            peerName: publisher.peerName, access: publisher.access, claim: publisher.claim, ruleID: publisher.ruleID,
+            peerName: publisher.peerName, access: publisher.access ?? access, claim: publisher.claim,
+            ruleID: publisher.ruleID,
             presentSince: publisher.presentSince, writer: writer)
     }
 

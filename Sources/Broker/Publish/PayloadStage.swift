@@ -1,10 +1,9 @@
-import Access
 import Buffers
 import Logging
 import RuleEngine
 
-/// Checks a message against its topic's declaration and validations, before rules, the retained store and subscribers
-/// get it. Only the node where it is published does so, and only once. Confined to its shard.
+/// Checks a message against its topic's declaration and validations, and then transforms it, before rules, the retained
+/// store and subscribers get it. Only the node where it is published does so, and only once. Confined to its shard.
 ///
 /// It uses the rules' arena and raises their events, so it is never called during an evaluation.
 final class PayloadStage {
@@ -18,6 +17,7 @@ final class PayloadStage {
     private let drops: DropReporter
     private let births: BirthTracker
     private let recorder: CheckRecorder
+    private let transformations: TransformationStage
     /// The columns that validations read.
     private let event = MessageEvent()
     /// Whether the message that is being checked has a fault.
@@ -31,6 +31,7 @@ final class PayloadStage {
         evaluation = rules.context
         events = rules.events
         recorder = CheckRecorder(rules)
+        transformations = TransformationStage(rules: rules, drops: drops, recorder: recorder, context: context)
     }
 
     /// Runs the checks in order, until one refuses the message. That drop is counted and reported here.
@@ -44,23 +45,64 @@ final class PayloadStage {
         return run(checks, on: message, route, isFromClient: isFromClient)
     }
 
+    /// Calls `body` with what the transformations would make of the message, which is valid during the call. Nothing is
+    /// counted or reported until ``refusal(of:as:_:isFromClient:)``.
+    @inline(__always)
+    func withDraft<Result>(
+        of message: MessageView, _ checks: TopicChecks, isFromClient: Bool,
+        _ body: (TransformationStage.Draft) -> Result
+    ) -> Result {
+        let buffer = context.buffers.take(expecting: message.payload.count)
+        defer { context.buffers.giveBack(buffer) }
+        let draft = transformations.draft(of: message, checks, isFromClient: isFromClient, in: buffer)
+        defer { withExtendedLifetime(draft) {} }
+        return body(draft)
+    }
+
+    /// Checks the message as it was published, and commits its draft. A message that has moved to a topic with another
+    /// declaration is checked against that too, since rules will read it by that declaration. It looks routes up.
+    /// - Returns: nil if the draft may be published.
+    func refusal(
+        of message: MessageView, as draft: TransformationStage.Draft, _ checks: TopicChecks, isFromClient: Bool
+    )
+        -> CheckFailure?
+    {
+        if !checks.members.isEmpty,
+            let failure = run(
+                checks, on: message, routes.route(for: message.topic).takeUnretainedValue(), isFromClient: isFromClient)
+        {
+            return failure
+        }
+        let route = routes.route(for: draft.message.topic).takeUnretainedValue()
+        transformations.commit(draft, of: message, on: route)
+        if let failure = draft.refusal {
+            noteRefused(message, on: route)
+            return failure
+        }
+        guard draft.isMoved, let next = route.checks, next.declaration != nil, next.declaration !== checks.declaration
+        else { return nil }
+        return run(next, limit: 1, on: draft.message, route, isFromClient: isFromClient)
+    }
+
+    /// - Parameter limit: of the checks to run.
     @inline(never)
-    private func run(_ checks: TopicChecks, on message: MessageView, _ route: Route, isFromClient: Bool)
+    private func run(
+        _ checks: TopicChecks, limit: Int = .max, on message: MessageView, _ route: Route, isFromClient: Bool
+    )
         -> CheckFailure?
     {
         context.assertConfined()
-        guard !InstalledCheck.exempts(message) else { return nil }
+        guard !InstalledCheck.exempts(message), !checks.members.isEmpty else { return nil }
         hasFault = false
         let needsNames = checks.members.count > 1 && checks.sparkplug != nil && !isReplaying
         event.definitions = needsNames ? births.definitions(of: message) : .undefined
-        for member in checks.members {
+        for member in checks.members.prefix(limit) {
             if member.check.declaration?.covers(message.topic) == false { continue }
             member.counters.checked.add(1)
             guard let fault = fault(of: message, under: member.check) else { continue }
-            let action = member.check.onInvalid == .disconnect && !isFromClient ? .reject : member.check.onInvalid
-            let failure = CheckFailure(check: member.check, fault: fault, action: action)
+            let failure = CheckFailure(check: member.check, fault: fault, isFromClient: isFromClient)
             report(failure, of: message, to: member.counters, on: route)
-            guard action != .pass else { continue }
+            guard failure.action != .pass else { continue }
             context.counters.validationFailed.add(1)
             drops.dropped(message, reason: .validationFailed)
             noteRefused(message, on: route)
@@ -132,14 +174,8 @@ final class PayloadStage {
         hasFault = true
         let invalid = InvalidMessage(message, failure.fault, at: context.wall)
         counters.count(invalid, isRejected: failure.action != .pass)
-        context.lines.warning(
-            "A message's payload is invalid.",
-            metadata: [
-                "payload.check": "\(failure.check.id)", "payload.action": "\(failure.action.rawValue)",
-                "client.id": "\(invalid.clientID.bounded)", "message.topic": "\(invalid.topic.bounded)",
-                "error": "\(failure.fault.description.escaped)",
-            ])
+        context.lines.warning("A message's payload is invalid.", metadata: failure.metadata(about: invalid))
         if let rules = route.rules { recorder.record(failure, of: message, in: rules, at: context.wall) }
-        events.validationFailed(message, failure)
+        events.checkFailed(message, failure)
     }
 }

@@ -60,6 +60,8 @@ final class PublishAdmission {
     enum Producer: Hashable {
         /// The messages that these rules take.
         case rules(ObjectIdentifier)
+        /// The messages that these transformations may give another route.
+        case transformations(ObjectIdentifier)
         case results(ruleID: String)
         /// Without an id, through all rules.
         case replay(ruleID: String?)
@@ -182,8 +184,8 @@ final class PublishAdmission {
     func demand(of route: Route?, topic: Bytes, qos: UInt8, isRetained: Bool) -> Demand {
         guard let route else { return Demand(isStored: true) }
         var demand = demand(of: route, isRetained: isRetained)
-        // A republished message may go anywhere, and may be stored at any QoS. An overfull link would drop it.
-        let mayRepublish = route.rules?.mayWait == false
+        // A republished or transformed message may go anywhere, and may be stored at any QoS. An overfull link would drop it.
+        let mayRepublish = route.rules?.mayWait == false || route.checks?.changesRouting == true
         if mayRepublish { demand.nodes |= congestion.overfullNodes }
         let hasStoredTargets =
             route.storedQoS != nil || congestion.lacksFilters || route.rules?.isStored == true || !route.groups.isEmpty

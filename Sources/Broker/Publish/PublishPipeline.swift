@@ -1,6 +1,6 @@
 import Topics
 
-/// The path of a message: payload checks, rules, the retained store, then sessions on this shard, other shards, other nodes
+/// The path of a message: payload checks, transformations, rules, the retained store, then sessions on this shard, other shards, other nodes
 /// and shared groups. All messages of a publisher take the same path, so they stay in order. [MQTT-4.6.0-5]
 /// [MQTT-4.6.0-6] [MQTT3-4.6.0-5] [MQTT3-4.6.0-6]
 ///
@@ -14,6 +14,8 @@ final class PublishPipeline {
         var storage: StorageEffect = []
         /// Of the message itself. That of a derived message is the failure of the action that has made it.
         var rejection: MessageRejection?
+        /// Whether a transformation may have given it another route than its producer has tested.
+        var isRerouted = false
 
         mutating func add(derived: Outcome) {
             if let met = derived.obstacle { obstacle = PublishAdmission.Obstacle.longer(obstacle, met) }
@@ -24,7 +26,7 @@ final class PublishPipeline {
     /// How a message of the broker itself is published.
     enum Handling {
         case new
-        /// It was rewritten and checked before its delay. A second rewrite could delay it again, for ever.
+        /// It was rewritten, checked and transformed before its delay. A second rewrite could delay it again, for ever.
         case due
         /// It bypasses the rules, and is retained nevertheless.
         case replayed
@@ -161,7 +163,7 @@ final class PublishPipeline {
         var outcome = publishOne(message, as: handling)
         congestion.queuing = outer
         // The test of its own route finds that again.
-        outcome.obstacle = nil
+        if !outcome.isRerouted { outcome.obstacle = nil }
         if hasDeferred { outcome.add(derived: publishDeferred(after: outcome.storage)) }
         admission.charge(outcome.obstacle, to: producer)
         return outcome
@@ -236,27 +238,53 @@ final class PublishPipeline {
         }
         defer { withExtendedLifetime(message) {} }
         let view = message.view
-        var publication = Publication(message)
-        return routes.route(for: view.topic)._withUnsafeGuaranteedRef { route in
+        let route = routes.route(for: view.topic)
+        // A replayed message was transformed before it was archived.
+        if handling == .new, !view.traits.bypassesHooks, route._withUnsafeGuaranteedRef({ $0.transforms }),
+            let checks = route.takeUnretainedValue().checks
+        {
+            return transformAndDispatch(view, checks, dueAt: dueAt)
+        }
+        return route._withUnsafeGuaranteedRef { route in
             if handling != .due, let failure = payloads.refusal(of: view, on: route, isFromClient: false) {
                 return Outcome(rejection: failure.rejection)
             }
-            if let dueAt {
-                return topics.delay(view, until: dueAt).map { Outcome(storage: $0) }
-                    ?? Outcome(rejection: .delayedStoreFull)
+            return delayOrDispatch(view, Publication(message), on: route, dueAt: dueAt, as: handling)
+        }
+    }
+
+    @inline(never)
+    private func transformAndDispatch(_ message: MessageView, _ checks: TopicChecks, dueAt: Int64?) -> Outcome {
+        payloads.withDraft(of: message, checks, isFromClient: false) { draft in
+            if let failure = payloads.refusal(of: message, as: draft, checks, isFromClient: false) {
+                return Outcome(rejection: failure.rejection)
             }
-            let hadSubscribers =
-                handling == .replayed && view.traits.isRetained
-                ? retainAndDeliver(view, &publication, route: route) : dispatch(view, &publication, route: route)
-            var outcome = Outcome(hadSubscribers: hadSubscribers, storage: publication.storage)
-            if admission.isCongested(route, view) || publication.storage.contains(.broadcast) {
-                var demand = admission.demand(of: route, isRetained: view.traits.isRetained)
-                if view.traits.bypassesHooks { demand.rules = nil }
-                demand.isBroadcast = publication.storage.contains(.broadcast)
-                outcome.obstacle = admission.obstacle(to: demand)
-            }
+            let route = routes.route(for: draft.message.topic).takeUnretainedValue()
+            var outcome = delayOrDispatch(draft.message, Publication(), on: route, dueAt: dueAt, as: .new)
+            outcome.isRerouted = checks.changesRouting
             return outcome
         }
+    }
+
+    @inline(__always)
+    private func delayOrDispatch(
+        _ view: MessageView, _ publication: consuming Publication, on route: Route, dueAt: Int64?, as handling: Handling
+    ) -> Outcome {
+        if let dueAt {
+            return topics.delay(view, until: dueAt).map { Outcome(storage: $0) }
+                ?? Outcome(rejection: .delayedStoreFull)
+        }
+        let hadSubscribers =
+            handling == .replayed && view.traits.isRetained
+            ? retainAndDeliver(view, &publication, route: route) : dispatch(view, &publication, route: route)
+        var outcome = Outcome(hadSubscribers: hadSubscribers, storage: publication.storage)
+        if admission.isCongested(route, view) || publication.storage.contains(.broadcast) {
+            var demand = admission.demand(of: route, isRetained: view.traits.isRetained)
+            if view.traits.bypassesHooks { demand.rules = nil }
+            demand.isBroadcast = publication.storage.contains(.broadcast)
+            outcome.obstacle = admission.obstacle(to: demand)
+        }
+        return outcome
     }
 
     // MARK: Other shards and nodes

@@ -133,8 +133,10 @@ final class Route {
     private(set) var groups: [GroupSnapshot] = []
     /// The rules of this topic, joined so that one scan of the payload serves them all; nil without rules.
     private(set) var rules: RuleSetRunner?
-    /// The topic's declaration and validations; nil without any.
+    /// The topic's declaration, validations and transformations; nil without any.
     private(set) var checks: TopicChecks?
+    /// Whether it has transformations, for the message path.
+    private(set) var transforms = false
     /// Whether its messages are Sparkplug births, or may have aliases. The resolver sets it after each match.
     var needsBirths = false
     /// Not an array, whose reference would be counted for each message.
@@ -161,6 +163,7 @@ final class Route {
         _ draft: inout RouteDraft, number: UInt64, generation: UInt64, rules: RuleSetRunner?, checks: TopicChecks?
     ) {
         self.checks = checks
+        transforms = checks?.transformations.isEmpty == false
         (self.number, self.generation, epoch, self.rules) = (number, generation, draft.epoch, rules)
         (remoteShards, liveShards) = (draft.remoteShards, draft.liveShards)
         (remoteNodes, liveNodes, storedQoS) = (draft.remoteNodes, draft.liveNodes, draft.storedQoS)

@@ -1,17 +1,18 @@
 package import RuleEngine
 
-/// A declaration or a validation as administration shows it.
+/// A declaration, a validation or a transformation as administration shows it.
 package struct CheckStatus: Sendable {
-    /// `payload:orders` or `validation:orders`.
+    /// `payload:orders`, `validation:orders` or `transformation:orders`.
     package let id: String
     package let name: String
-    /// `declaration` or `validation`.
+    /// `declaration`, `validation` or `transformation`.
     package let kind: String
     package let topics: [String]
     package let onInvalid: PayloadDeclaration.InvalidAction
-    /// Nil for a validation.
     package let declaration: PayloadDeclaration?
     package let totals: CheckTotals
+    /// Changes when the totals start again at zero.
+    package let instance: Int
 
     init(_ check: InstalledCheck) {
         id = check.id
@@ -21,5 +22,6 @@ package struct CheckStatus: Sendable {
         onInvalid = check.onInvalid
         declaration = check.declaration
         totals = check.statistics.totals
+        instance = check.statistics.instance
     }
 }

@@ -35,11 +35,12 @@ package struct RuleActivator: Sendable {
     ///   - installed: called when every shard uses the rules.
     ///   - drained: called when the rules that have ended have given their last rows.
     package func activate(
-        _ rules: [InstalledRule], validations: [PayloadValidation], generation: Int, of set: RuleSetOutline,
+        _ rules: [InstalledRule], validations: [PayloadValidation], transformations: [MessageTransformation],
+        generation: Int, of set: RuleSetOutline,
         _ version: RuleSetVersion, installed: @escaping @Sendable () -> Void, drained: @escaping @Sendable () -> Void
     ) {
         let checks = InstalledCheck.all(
-            set.resources.payloads.declarations, validations, replacing: distributor.active.checks)
+            set.resources.payloads.declarations, validations, transformations, replacing: distributor.active.checks)
         let snapshot = RuleSnapshot(rules: rules, checks: checks, generation: generation)
         activate(snapshot, of: set, version, installed: installed, drained: drained)
     }

@@ -60,6 +60,6 @@ package struct RuleHost: Sendable {
         distributor.active.rules.filter { $0.loadError == nil }.map(RuleStatus.init)
     }
 
-    /// The declarations, and then the validations.
+    /// The declarations, the validations and the transformations, in this order.
     package var checkStatuses: [CheckStatus] { distributor.active.checks.map(CheckStatus.init) }
 }

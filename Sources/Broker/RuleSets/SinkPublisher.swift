@@ -39,7 +39,7 @@ enum SinkPublisher {
             on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty, beginsFlow: false)
         guard isRefused != true else { return .refused }
         // The commit includes the rows that rules make of it, also at QoS 0.
-        let rows: StorageEffect = route.rules != nil || made.qos == 0 ? .written : []
+        let rows: StorageEffect = route.rules != nil || route.transforms || made.qos == 0 ? .written : []
         let hops = if case .reply(let hops) = outgoing.kind { hops } else { MessageTraits.deadLetterHops }
         let ruleID = outgoing.ruleID
         let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)

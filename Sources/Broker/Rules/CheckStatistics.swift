@@ -59,6 +59,10 @@ final class CheckCounters: Sendable {
 
 /// The counters of one declaration or validation on all shards. Any thread.
 final class CheckStatistics: Sendable {
+    private static let instances = Atomic(0)
+
+    /// Unique in the process.
+    let instance = CheckStatistics.instances.add(1, ordering: .relaxed).newValue
     /// By shard.
     private let shards = Mutex<[Int: CheckCounters]>([:])
 

@@ -1,14 +1,17 @@
+import Access
+import Logging
 import RuleEngine
 
-/// An active declaration or validation, with its counts.
+/// An active declaration, validation or transformation, with its counts.
 final class InstalledCheck: Sendable {
     enum Definition: Sendable {
         case declaration(PayloadDeclaration)
         case validation(PayloadValidation)
+        case transformation(MessageTransformation)
     }
 
     let definition: Definition
-    /// `payload:orders` or `validation:orders`.
+    /// `payload:orders`, `validation:orders` or `transformation:orders`.
     let id: String
     let name: String
     let filters: [String]
@@ -19,12 +22,15 @@ final class InstalledCheck: Sendable {
     let statistics: CheckStatistics
     private let contentHash: String
 
-    /// The declarations, and then the validations as they are written.
+    /// The declarations, and then the validations and the transformations as they are written.
     static func all(
-        _ declarations: [PayloadDeclaration], _ validations: [PayloadValidation], replacing previous: [InstalledCheck]
+        _ declarations: [PayloadDeclaration], _ validations: [PayloadValidation],
+        _ transformations: [MessageTransformation], replacing previous: [InstalledCheck]
     ) -> [InstalledCheck] {
         let byID = Dictionary(previous.map { ($0.id, $0) }) { first, _ in first }
-        let definitions = declarations.map(Definition.declaration) + validations.map(Definition.validation)
+        let definitions =
+            declarations.map(Definition.declaration) + validations.map(Definition.validation)
+            + transformations.map(Definition.transformation)
         return definitions.enumerated().map { InstalledCheck($1, position: $0, previous: byID) }
     }
 
@@ -42,6 +48,12 @@ final class InstalledCheck: Sendable {
             filters = validation.topics
             onInvalid = validation.onInvalid
             contentHash = validation.contentHash
+        case .transformation(let transformation):
+            id = "transformation:\(transformation.name)"
+            name = transformation.name
+            filters = transformation.topics
+            onInvalid = transformation.onFailure
+            contentHash = transformation.contentHash
         }
         self.definition = definition
         self.position = position
@@ -52,12 +64,21 @@ final class InstalledCheck: Sendable {
         }
     }
 
-    /// Nil for a validation.
     var declaration: PayloadDeclaration? {
         if case .declaration(let declaration) = definition { declaration } else { nil }
     }
 
-    var kind: StaticString { declaration == nil ? "validation" : "declaration" }
+    var transformation: MessageTransformation? {
+        if case .transformation(let transformation) = definition { transformation } else { nil }
+    }
+
+    var kind: StaticString {
+        switch definition {
+        case .declaration: "declaration"
+        case .validation: "validation"
+        case .transformation: "transformation"
+        }
+    }
 
     /// For sentences: `the declaration orders`.
     var title: String { "the \(kind) \(name)" }
@@ -71,6 +92,7 @@ final class InstalledCheck: Sendable {
         switch definition {
         case .declaration(let declaration): return context.fault(of: event.message.payload, under: declaration)
         case .validation(let validation): return validation.fault(of: event, in: context)
+        case .transformation: preconditionFailure("Only TransformationStage runs a transformation.")
         }
     }
 }
@@ -82,15 +104,21 @@ final class TopicChecks {
         let counters: CheckCounters
     }
 
-    /// The declaration first, if the topic has one.
+    /// The declaration, if the topic has one, and the validations.
     let members: [Member]
     let declaration: PayloadDeclaration?
+    let transformations: [(Member, MessageTransformation)]
+    /// Whether a transformation may give a message other subscribers, rules or storage.
+    let changesRouting: Bool
 
     init(_ checks: [InstalledCheck], shard: Int) {
-        members = checks.sorted { $0.position < $1.position }.map {
+        let all = checks.sorted { $0.position < $1.position }.map {
             Member(check: $0, counters: $0.statistics.counters(of: shard))
         }
+        members = all.filter { $0.check.transformation == nil }
         declaration = members.first?.check.declaration
+        transformations = all.compactMap { member in member.check.transformation.map { (member, $0) } }
+        changesRouting = transformations.contains { $1.changesRouting }
     }
 
     /// The declaration, if it has that format.
@@ -104,5 +132,27 @@ struct CheckFailure {
     /// What is done with the message.
     let action: PayloadDeclaration.InvalidAction
 
-    var rejection: MessageRejection { .invalidPayload(check: check.title, fault: fault.description) }
+    var rejection: MessageRejection {
+        check.transformation == nil
+            ? .invalidPayload(check: check.title, fault: fault.description)
+            : .failedTransformation(check: check.title, fault: fault.description)
+    }
+
+    /// For its log line.
+    func metadata(about message: InvalidMessage) -> Logger.Metadata {
+        [
+            "payload.check": "\(check.id)", "payload.action": "\(action.rawValue)",
+            "client.id": "\(message.clientID.bounded)", "message.topic": "\(message.topic.bounded)",
+            "error": "\(fault.description.escaped)",
+        ]
+    }
+}
+
+extension CheckFailure {
+    /// - Parameter isFromClient: whether there is a connection that `disconnect` can close.
+    init(check: InstalledCheck, fault: PayloadFault, isFromClient: Bool) {
+        self.init(
+            check: check, fault: fault,
+            action: check.onInvalid == .disconnect && !isFromClient ? .reject : check.onInvalid)
+    }
 }

@@ -11,7 +11,7 @@ final class MessageEvent: EventColumns {
     var receiver: Publisher?
     var delivery = DeliveryTraits(qos: 0, isRetained: false)
     var reason: StaticString = ""
-    /// Set only for `schema.validation_failed`.
+    /// Set only for `schema.validation_failed` and `message.transformation_failed`.
     var failure: CheckFailure?
     /// Set only for a `delivery.dropped` that the subscriber has refused.
     var refusal: ReasonCode?
@@ -101,9 +101,13 @@ final class MessageEvent: EventColumns {
     private func value(of column: Column, about failure: CheckFailure, _ arena: Arena) throws(EvaluationError) -> Value
     {
         switch column {
+        case Self.action: .atom(try arena.string(failure.action.rawValue).bytes)
+        case _ where kind == .messageTransformationFailed:
+            column == Self.transformation
+                ? try arena.string(failure.check.name)
+                : column == Self.reasonColumn ? try arena.string(failure.fault.description) : .undefined
         case Self.validation: try arena.string(failure.check.name)
         case Self.kindColumn: .atom(failure.check.kind)
-        case Self.action: .atom(try arena.string(failure.action.rawValue).bytes)
         case Self.path: try arena.string(failure.fault.path)
         case Self.reasonColumn: try arena.string(failure.fault.reason)
         case Self.offset: failure.fault.offset.map { .integer($0) } ?? .undefined
@@ -112,6 +116,7 @@ final class MessageEvent: EventColumns {
     }
 
     private static let validation = Column("validation")
+    private static let transformation = Column("transformation")
     private static let kindColumn = Column("kind")
     private static let action = Column("action")
     private static let path = Column("path")
@@ -133,6 +138,7 @@ final class MessageEvent: EventColumns {
         case .messageDropped: .atom("message.dropped")
         case .deliveryDropped: .atom("delivery.dropped")
         case .schemaValidationFailed: .atom("schema.validation_failed")
+        case .messageTransformationFailed: .atom("message.transformation_failed")
         default: .atom("message.publish")
         }
     }

@@ -17,7 +17,7 @@ final class RepublishCheck {
     init(beside rules: EvaluationContext) { self.rules = rules }
 
     func install(_ checks: [InstalledCheck]) {
-        let rejecting = checks.filter { $0.onInvalid != .pass && !$0.usesState }
+        let rejecting = checks.filter { $0.onInvalid != .pass && $0.transformation == nil && !$0.usesState }
         index = rejecting.isEmpty ? nil : TopicIndex()
         for check in rejecting + checks.filter({ $0.onInvalid == .pass && $0.declaration?.format == .sparkplug }) {
             for filter in check.filters { withBytes(filter) { index?.insert(check, filter: $0) } }

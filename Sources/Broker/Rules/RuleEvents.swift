@@ -79,11 +79,13 @@ final class RuleEvents {
         evaluator.run(set, kind: .notice, about: message)
     }
 
-    func validationFailed(_ message: MessageView, _ failure: CheckFailure) {
-        guard let set = sets[.schemaValidationFailed], !isIgnored(message) else { return }
+    func checkFailed(_ message: MessageView, _ failure: CheckFailure) {
+        let kind: EventName =
+            failure.check.transformation == nil ? .schemaValidationFailed : .messageTransformationFailed
+        guard let set = sets[kind], !isIgnored(message) else { return }
         window.evaluateBacklog()
         event.failure = failure
-        event.kind = .schemaValidationFailed
+        event.kind = kind
         event.receiver = nil
         evaluator.run(set, kind: .notice, about: message)
         event.failure = nil

@@ -5,27 +5,34 @@ enum MessageRejection: Error, Equatable {
     case invalidTopic, delayedStoreFull
     /// By a declaration or a validation.
     case invalidPayload(check: String, fault: String)
+    case failedTransformation(check: String, fault: String)
 
     var explanation: String {
         switch self {
         case .invalidTopic: "the $delayed prefix or the rewritten topic is invalid"
         case .delayedStoreFull: "the store of delayed messages is full"
         case .invalidPayload(let check, _): "the payload is invalid under \(check)"
+        case .failedTransformation(let check, _): "\(check) has failed"
         }
     }
 
     /// Only for those who may see payloads: a fault has their member names.
     var fullExplanation: String {
-        if case .invalidPayload(_, let fault) = self { "\(explanation): \(fault)" } else { explanation }
+        switch self {
+        case .invalidPayload(_, let fault), .failedTransformation(_, let fault): "\(explanation): \(fault)"
+        case .invalidTopic, .delayedStoreFull: explanation
+        }
     }
 
     var concernsPayload: Bool { if case .invalidPayload = self { true } else { false } }
 
     /// As the failure of a republish action.
     var error: EvaluationError {
-        concernsPayload
-            ? .rejected(name: "validation_failed", reason: fullExplanation)
-            : .republish(explanation)
+        switch self {
+        case .invalidPayload: .rejected(name: "validation_failed", reason: fullExplanation)
+        case .failedTransformation: .rejected(name: "transformation_failed", reason: fullExplanation)
+        case .invalidTopic, .delayedStoreFull: .republish(explanation)
+        }
     }
 }
 

@@ -195,6 +195,8 @@ package struct RuleSetDefinition: Sendable {
     package private(set) var payloads = PayloadCatalog.empty
     /// The enabled ones, in the order of the files.
     package internal(set) var validations: [PayloadValidation] = []
+    /// In the order in which they run, with the disabled ones.
+    package internal(set) var transformationDefinitions: [TransformationDefinition] = []
     /// By id, the index of the first object that has it.
     private var ruleIndex: [String: Int] = [:]
     private var connectorIndex: [String: Int] = [:]
@@ -204,16 +206,26 @@ package struct RuleSetDefinition: Sendable {
 
     package var resources: RuleResources { RuleResources(tables: tables.mapValues(\.table), payloads: payloads) }
 
+    /// The enabled ones, in the order in which they run.
+    package var transformations: [MessageTransformation] {
+        transformationDefinitions.filter(\.isEnabled).map(\.transformation)
+    }
+
     package func rule(_ id: String) -> RuleDefinition? { ruleIndex[id].map { rules[$0] } }
     package func action(_ id: String) -> ActionDefinition? { actionIndex[id].map { actions[$0] } }
     package func connector(_ id: String) -> ConnectorDefinition? { connectorIndex[id].map { connectors[$0] } }
 
-    /// By id, the content hashes of the schemas, the payload declarations and the enabled validations.
+    /// By id, the content hashes of the schemas, the payload declarations, and the enabled validations and transformations.
     package var payloadObjects: [String: String] {
         var hashes: [String: String] = [:]
         for (name, schema) in schemas { hashes[ResourceKind.schema.id(name)] = schema.content.hash }
         for entry in payloads.declarations { hashes[ResourceKind.payload.id(entry.name)] = entry.contentHash }
         for entry in validations { hashes[ResourceKind.validation.id(entry.name)] = entry.contentHash }
+        var previous = ""
+        for entry in transformations {
+            hashes[ResourceKind.transformation.id(entry.name)] = entry.contentHash + previous
+            previous = entry.name
+        }
         return hashes
     }
 
@@ -266,7 +278,7 @@ package struct LoadedRules: Sendable {
 
     package var isValid: Bool { !problems.hasErrors }
 
-    /// Of the schemas, declarations and validations that are missing from the definition.
+    /// Of the schemas, declarations, validations and transformations that are missing from the definition.
     package var payloadErrors: [ConfigProblem] {
         let ids = broken.keys.filter(RuleIndex.isAboutPayloads(id:))
         // A declaration inherits the errors of its schema.

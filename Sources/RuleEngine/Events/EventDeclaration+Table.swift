@@ -81,6 +81,7 @@ extension EventDeclaration {
                     [
                         "no_subscribers", "receive_maximum_exceeded", "topic_refused", "delayed_full", "expired",
                         "banned", "deleted", "node_down", "node_queue_full", "node_removed", "validation_failed",
+                        "transformation_failed",
                     ]
                 )
             ],
@@ -117,6 +118,17 @@ extension EventDeclaration {
                 EventColumn("path", .text, "The failing member, such as `items[2].sku`; empty for the whole payload."),
                 EventColumn("reason", .text, "What is wrong, in a sentence."),
                 EventColumn("offset", .integer, optional: true, "Where a malformed payload is damaged, in bytes."),
+            ]),
+        EventDeclaration(
+            .messageTransformationFailed,
+            ["$events/message_transformation_failed", "$events/message_transformation/failed"],
+            "A transformation failed. The columns have the message as it was published.",
+            words: [("action", ["pass", "reject", "disconnect"])],
+            published + [
+                EventColumn("transformation", .text, "The name of the transformation."),
+                EventColumn(
+                    "action", .word, "What was done with the message: `pass` for `ignore`, `reject` for `drop`."),
+                EventColumn("reason", .text, "What went wrong, in a sentence."),
             ]),
     ]
 
@@ -170,6 +182,7 @@ extension EventDeclaration {
                         "node_down", "send_timeout",
                         "frame_too_large", "malformed_packet", "protocol_error", "topic_name_invalid",
                         "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized", "validation_failed",
+                        "transformation_failed",
                         "authorization_unavailable", "quota_exceeded", "messages_missed",
                     ]
                 )

@@ -8,6 +8,7 @@ package enum EventName: String, Sendable, CaseIterable {
     case messageDropped = "message.dropped"
     case deliveryDropped = "delivery.dropped"
     case schemaValidationFailed = "schema.validation_failed"
+    case messageTransformationFailed = "message.transformation_failed"
     case clientConnected = "client.connected"
     case clientDisconnected = "client.disconnected"
     case clientConnack = "client.connack"
@@ -47,12 +48,4 @@ extension EventName {
     static func matching(filter: String) -> [EventName] {
         allCases.filter { $0.topics.contains { RuleTopic.matches(filter: filter, topic: $0) } }
     }
-}
-
-/// EMQX's event of message transformation, which does not exist here: known by name, so that the answer says why.
-enum AbsentEvent {
-    static let feature = "message transformation"
-    private static let topics = ["$events/message_transformation_failed", "$events/message_transformation/failed"]
-
-    static func matches(filter: String) -> Bool { topics.contains { RuleTopic.matches(filter: filter, topic: $0) } }
 }

@@ -23,9 +23,8 @@ package enum EventReference {
 
         * **Wildcards** select every event with a matching spelling: `$events/#` is every event, `$events/session/+` both session
           events, `$events/+` all that have a one-level spelling. They never match publishes. EMQX supports them since 5.10.
-        * **Refused**, each with its own message (`SQL103`, `SQL104`): unknown event names, sources other than MQTT,
-          `$events/message_publish` (publishes are selected by topic), and the event of message transformation, which does not
-          exist here.
+        * **Refused**, each with its own message (`SQL103`, `SQL104`): unknown event names, sources other than MQTT, and
+          `$events/message_publish` (publishes are selected by topic).
         * The [connection events](../guide/webhook-recipes.md#online-status) of a client are in the order of its connections, on whichever nodes.
         * `$SYS/…` messages trigger no message event while `rule_engine.ignore_sys_message` is true, the default.
         * A column of the kind *word* is text; [version 1](rule-version-1.md#values) treats it differently in `IN` and `is_str`. A column

@@ -95,10 +95,6 @@ extension RuleTopic {
 
     /// Why no event goes by this name or filter.
     private static func absence(of text: String, _ span: Range<Int>) -> Diagnostic {
-        if AbsentEvent.matches(filter: text) {
-            let problem = "`\(text)` never occurs: there is no \(AbsentEvent.feature)"
-            return Diagnostic(.unknownEvent, span, problem)
-        }
         if publishTopics.contains(text) {
             let problem = "`\(text)`: published messages are selected by topic"
             return Diagnostic(.unknownEvent, span, problem, hint: "FROM \"t/#\"")

@@ -7,7 +7,7 @@ package final class PayloadDeclaration: Sendable {
         case json, protobuf, sparkplug, cbor, msgpack
 
         /// Nil unless it is binary and needs no schema.
-        var codec: (any PayloadCodec)? {
+        package var codec: (any PayloadCodec)? {
             switch self {
             case .json, .protobuf: nil
             case .sparkplug: SparkplugCodec.shared

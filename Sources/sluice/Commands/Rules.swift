@@ -66,6 +66,7 @@ extension Rules {
                     let others = [
                         (payloads.schemas.count, "schema"), (payloads.declarations.count, "payload declaration"),
                         (loaded.definition.validations.count, "validation"),
+                        (loaded.definition.transformationDefinitions.count, "transformation"),
                     ].filter { $0.0 > 0 }.map { ", " + count($0.0, $0.1) }.joined()
                     print("\(count(rules, "rule"))\(others) in \(count(files, "file")): no errors\(also)\(hint)")
                 }

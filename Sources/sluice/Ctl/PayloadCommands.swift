@@ -4,10 +4,12 @@ import Control
 
 struct PayloadCommands: ParsableCommand {
     static let configuration = group(
-        "payloads", "The declarations and validations of topics' payloads.", [List.self, Show.self], default: List.self)
+        "payloads", "The declarations, validations and transformations of topics' payloads.", [List.self, Show.self],
+        default: List.self)
 
     struct List: NodeCommand {
-        static let configuration = command("list", "List declarations and validations, with the counts of all nodes.")
+        static let configuration = command(
+            "list", "List declarations, validations and transformations, with the counts of all nodes.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws {
@@ -20,13 +22,14 @@ struct PayloadCommands: ParsableCommand {
             }
             let header = ["Id", "Topics", "Format", "On invalid", "Checked", "Invalid", "Rejected"]
             try node.print(
-                report, text: rows.isEmpty ? "No declarations or validations.\n" : Text.table([header] + rows))
+                report,
+                text: rows.isEmpty ? "No declarations, validations or transformations.\n" : Text.table([header] + rows))
             node.warn(ofMissing: report.missingNodes)
         }
     }
 
     struct Show: NodeCommand {
-        static let configuration = command("show", "Show a declaration or a validation, with its latest errors.")
+        static let configuration = command("show", "Show one of them, with its latest errors.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "Its name, or its id.") var name: String
 

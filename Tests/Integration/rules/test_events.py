@@ -292,8 +292,6 @@ rules:
 
 
 @pytest.mark.parametrize("topic, message", [
-    ("$events/message_transformation/failed",
-     "SQL103: `$events/message_transformation/failed` never occurs: there is no message transformation"),
     ("$events/message_publish", "SQL103: `$events/message_publish`: published messages are selected by topic"),
     ("$events/nothing/#", "SQL103: no event matches `$events/nothing/#`"),
     ("$bridges/kafka:a", "SQL104: `$bridges/kafka:a` does not name an MQTT source"),

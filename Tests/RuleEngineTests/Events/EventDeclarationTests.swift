@@ -52,6 +52,10 @@ import Testing
             "id validation clientid username payload peerhost peername topic qos flags pub_props publish_received_at kind action path reason offset"
         ),
         (
+            .messageTransformationFailed,
+            "id transformation clientid username payload peerhost peername topic qos flags pub_props publish_received_at action reason"
+        ),
+        (
             .clientConnected,
             "clientid username mountpoint peername sockname proto_name proto_ver keepalive clean_start receive_maximum expiry_interval is_bridge conn_props connected_at client_attrs"
         ),

@@ -57,10 +57,6 @@ import Testing
 
     @Test(arguments: [
         (
-            "$events/message_transformation/failed",
-            "SQL103 `$events/message_transformation/failed` never occurs: there is no message transformation ()"
-        ),
-        (
             "$events/message_publish",
             "SQL103 `$events/message_publish`: published messages are selected by topic (FROM \"t/#\")"
         ),

@@ -142,6 +142,7 @@ final class MetricSampler: Sendable {
             totals["sink:\(sink.id)"] = sink.counters.received
             totals["delivered:\(sink.id)"] = sink.counters.success
         }
+        for check in rules.checkStatuses { totals[check.id] = check.totals.checked }
         for source in rules.sourceStatuses { totals["source:\(source.id)"] = source.received }
         for entry in access.statuses {
             let counts = entry.counts.totals

@@ -1,7 +1,7 @@
 import Broker
 import RuleEngine
 
-/// A declaration or a validation, with what it has counted since its node started or it was edited.
+/// A declaration, a validation or a transformation, with what it has counted since its node started or it was edited.
 package struct PayloadCheckRecord: ControlMessage {
     /// An invalid message.
     package struct Failure: ControlMessage {
@@ -18,10 +18,10 @@ package struct PayloadCheckRecord: ControlMessage {
         package var offset: Int?
     }
 
-    /// `payload:<name>` or `validation:<name>`.
+    /// `payload:<name>`, `validation:<name>` or `transformation:<name>`.
     package var id: String
     package var name: String
-    /// `declaration` or `validation`.
+    /// `declaration`, `validation` or `transformation`.
     package var kind: String
     package var topics: [String]
     /// Of a declaration, like the next two.
@@ -38,9 +38,9 @@ package struct PayloadCheckRecord: ControlMessage {
     package var latestErrors: [Failure]
 }
 
-/// The declarations and validations, with the totals of all nodes.
+/// The declarations, validations and transformations, with the totals of all nodes.
 package struct PayloadReport: ControlMessage {
-    /// The declarations, and then the validations.
+    /// The declarations, the validations and the transformations, in this order.
     package var payloads: [PayloadCheckRecord]
     /// Their counts and errors are missing.
     package var missingNodes: [String]
@@ -57,13 +57,15 @@ package enum PayloadOperations {
         PayloadReport(try plane.gather(here, none, as: caller).requiringAnswer())
     }.unredacted
 
-    /// By id or by name, which a declaration and a validation may share.
+    /// By id or by name, which objects of different kinds may share.
     package static let show = ControlOperation<Target, PayloadReport>.query("payloads.show") { plane, caller, target in
         var report = try list.body(plane, caller, Empty())
         report.payloads.removeAll { $0.id != target.id && $0.name != target.id }
         guard !report.payloads.isEmpty else {
             throw ControlError(
-                .notFound, "there is no declaration or validation \"\(target.id)\"; sluice ctl payloads lists them")
+                .notFound,
+                "there is no declaration, validation or transformation \"\(target.id)\"; sluice ctl payloads lists them"
+            )
         }
         return report
     }.unredacted

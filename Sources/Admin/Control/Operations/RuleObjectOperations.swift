@@ -42,7 +42,7 @@ package struct ObjectRecord: ControlMessage {
     /// Changes with the definition.
     package var revision: String
 
-    fileprivate init(_ entry: RuleCatalog.Entry) {
+    init(_ entry: RuleCatalog.Entry) {
         (kind, type, name) = (entry.document.kind, entry.document.type, entry.document.name)
         id = String(entry.document.id.drop { $0 != ":" }.dropFirst())
         (origin, revision) = (entry.origin, entry.revision)

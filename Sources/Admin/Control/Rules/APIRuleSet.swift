@@ -12,14 +12,18 @@ import Sinks
 struct APIRuleSet {
     /// Objects are spread over this many files for each version, so that one change stores a small file again.
     private static let fileCount: UInt64 = 16
+    private static let transformationFile: UInt64 = 1000
 
     /// By id.
     private(set) var documents: [String: RuleObjectDocument]
+    /// The names of the transformations, in their order. A new one comes after them.
+    var order: [String]
     let catalog: RuleCatalog
 
     init(_ catalog: RuleCatalog) {
         self.catalog = catalog
         documents = catalog.entries.filter { $0.value.owned.owner == RuleOwner.api }.mapValues(\.document)
+        order = catalog.transformations.filter { $0.origin == nil }.map(\.document.name)
     }
 
     // MARK: Changes
@@ -62,11 +66,14 @@ struct APIRuleSet {
         let previous = try editable(document.id)
         var document = document
         document.value = try RuleSecrets.restored(document, from: previous)
-        documents[document.id] = document
+        store(document)
     }
 
     /// For a document that stems from stored ones, and so has its secrets.
-    mutating func store(_ document: RuleObjectDocument) { documents[document.id] = document }
+    mutating func store(_ document: RuleObjectDocument) {
+        if document.kind == .transformation, !order.contains(document.name) { order.append(document.name) }
+        documents[document.id] = document
+    }
 
     mutating func remove(_ id: String) { documents[id] = nil }
 
@@ -76,20 +83,29 @@ struct APIRuleSet {
     static func isOrigin(_ origin: String) -> Bool { origin.hasPrefix("<api ") }
 
     var files: [RuleFileContent] {
-        Self.files(Array(documents.values)) { metaHash($0.id.utf8) % Self.fileCount }
+        Self.files(ordered) { metaHash($0.id.utf8) % Self.fileCount }
     }
 
-    /// - Parameter number: of a document's file among those of its version.
+    private var ordered: [RuleObjectDocument] {
+        documents.values.filter { $0.kind != .transformation }
+            + order.compactMap { documents[RuleObjectDocument(.transformation, name: $0).id] }
+    }
+
+    /// All transformations are in one file, which keeps their order.
+    /// - Parameter number: of another document's file among those of its version.
     private static func files(_ documents: [RuleObjectDocument], number: (RuleObjectDocument) -> UInt64)
         -> [RuleFileContent]
     {
-        Dictionary(grouping: documents) { number($0) + fileCount * UInt64($0.version.number - 1) }
-            .sorted { $0.key < $1.key }.map { file("<api \($0.key)>", $0.value) }
+        Dictionary(grouping: documents) { document -> UInt64 in
+            document.kind == .transformation
+                ? transformationFile : number(document) + fileCount * UInt64(document.version.number - 1)
+        }
+        .sorted { $0.key < $1.key }.map { file("<api \($0.key)>", $0.value) }
     }
 
     /// Nil if there are no objects.
     var exported: RuleFileContent? {
-        let masked = documents.values.map { document in
+        let masked = ordered.map { document in
             var document = document
             document.value = document.maskedValue
             return document
@@ -97,10 +113,15 @@ struct APIRuleSet {
         return masked.isEmpty ? nil : Self.file("api.yaml", masked)
     }
 
-    /// It has a YAML document for each version.
+    /// It has a YAML document for each version, and one for each transformation.
     private static func file(_ path: String, _ documents: [RuleObjectDocument]) -> RuleFileContent {
-        let texts = Dictionary(grouping: documents, by: \.version.number).sorted { $0.key < $1.key }
-            .map { "version: \($0.key)\n" + roots($0.value).yaml }
+        var texts = Dictionary(grouping: documents.filter { $0.kind != .transformation }, by: \.version.number)
+            .sorted { $0.key < $1.key }.map { "version: \($0.key)\n" + roots($0.value).yaml }
+        for document in documents where document.kind == .transformation {
+            let item = document.value.overlaid(by: ["name": .string(document.name)])
+            let root: JSONValue = ["message_transformation": ["transformations": [item]]]
+            texts.append("version: \(document.version.number)\n" + root.yaml)
+        }
         return RuleFileContent(path: path, bytes: Array(texts.joined(separator: "---\n").utf8))
     }
 

@@ -45,6 +45,25 @@ struct ObjectEditor {
         try objects.put(document)
     }
 
+    /// - Parameter names: of all transformations. Those of rule files must stay first, and in their order.
+    mutating func reorderTransformations(_ names: [String]) throws(ControlError) {
+        let entries = objects.catalog.transformations
+        let known = entries.map(\.document.name)
+        let faults = [
+            "not_found": Set(names).subtracting(known), "not_reordered": Set(known).subtracting(names),
+            "duplicated": Set(Dictionary(grouping: names) { $0 }.filter { $0.value.count > 1 }.keys),
+        ]
+        guard faults.values.allSatisfy(\.isEmpty) else {
+            throw ControlError(
+                .invalid, "the order must name each transformation once",
+                details: faults.mapValues { .array($0.sorted().map(JSONValue.string)) })
+        }
+        for (entry, name) in zip(entries, names) where entry.document.name != name {
+            _ = try objects.editable(entry.document.id)
+        }
+        objects.order = names.suffix(objects.order.count)
+    }
+
     /// The rules that use an action follow it, and so do its queued rows, and a connector that is only its own.
     mutating func rename(_ key: ObjectKey, to name: String) throws(ControlError) {
         let old = try copyable(key)

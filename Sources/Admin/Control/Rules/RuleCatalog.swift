@@ -41,6 +41,14 @@ struct RuleCatalog: Sendable {
         self.parsed = parsed
     }
 
+    /// In the order in which they run.
+    var transformations: [Entry] {
+        func place(_ entry: Entry) -> (Int, String, Int) {
+            (entry.origin == nil ? 1 : 0, entry.owned.object.file, Int(entry.owned.object.line))
+        }
+        return entries.values.filter { $0.document.kind == .transformation }.sorted { place($0) < place($1) }
+    }
+
     func entry(_ key: ObjectKey) throws(ControlError) -> Entry {
         let found = key.kind == .rule ? rule(named: key.name) : entries[key.id]
         guard let found, key.kind == .rule || found.document.kind == key.kind else { throw key.notFound }

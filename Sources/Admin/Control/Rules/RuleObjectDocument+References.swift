@@ -23,7 +23,7 @@ extension RuleObjectDocument {
         case .action: redirecting(other.value, to: "") != other.value
         case .source:
             other.value["sql"]?.string?.matches(of: /\$bridges\/([\w:-]+)/).contains { $0.1 == typedName } == true
-        case .rule, .webhook, .archive: false
+        case .rule, .webhook, .archive, .transformation: false
         }
     }
 

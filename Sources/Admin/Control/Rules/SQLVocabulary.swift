@@ -48,6 +48,7 @@ package enum SQLVocabulary {
         case .messageDropped: "Message dropped"
         case .deliveryDropped: "Delivery dropped"
         case .schemaValidationFailed: "Schema validation failed"
+        case .messageTransformationFailed: "Transformation failed"
         case .clientConnected: "Client connected"
         case .clientDisconnected: "Client disconnected"
         case .clientConnack: "Connection acknowledged"

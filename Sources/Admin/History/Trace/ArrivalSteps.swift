@@ -70,7 +70,10 @@ extension ArchivedMessage {
     var isDroppedUnpublished: Bool {
         isDroppedWhileDelayed
             || event == "message.dropped"
-                && ["receive_maximum_exceeded", "topic_refused", "delayed_full", "validation_failed"].contains(reason)
+                && [
+                    "receive_maximum_exceeded", "topic_refused", "delayed_full", "validation_failed",
+                    "transformation_failed",
+                ].contains(reason)
     }
 
     fileprivate var isDroppedWhileDelayed: Bool {

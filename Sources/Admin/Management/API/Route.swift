@@ -126,7 +126,7 @@ enum RouteTable {
         ("Authentication", ChainRoutes.authenticators + UserRoutes.all),
         ("Authorization", (ChainRoutes.sources + AccessRuleRoutes.all).map(\.reportingWarnings)),
         ("Bans", BanRoutes.all),
-        ("Rules", RuleRoutes.all), ("Secrets", SecretRoutes.all),
+        ("Rules", RuleRoutes.all), ("Transformations", TransformationRoutes.all), ("Secrets", SecretRoutes.all),
         ("Connectors, actions, sources and webhooks", ObjectRoutes.all + BridgeRoutes.all),
         ("Deliveries", DeliveryRoutes.all),
         ("Archive", ArchiveRoutes.all), ("Operations", OperationRoutes.all),

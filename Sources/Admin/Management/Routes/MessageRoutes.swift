@@ -72,10 +72,11 @@ enum MessageRoutes {
     ]
 
     private static let payloads: [Route] = [
-        .get("/payloads", "List the declarations and validations, with their counts and latest errors") {
+        .get("/payloads", "List the declarations, validations and transformations, with their counts and latest errors")
+        {
             try $0.run(PayloadOperations.list, Empty())
         },
-        .get("/payloads/{name}", "Show the declaration or validation with that name or id") {
+        .get("/payloads/{name}", "Show the one with that name or id") {
             try $0.run(PayloadOperations.show, Target(id: $0["name"]))
         },
     ]

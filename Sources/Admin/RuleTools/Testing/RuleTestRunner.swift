@@ -31,7 +31,7 @@ package struct RuleTestRunner {
         self.nodeName = nodeName
     }
 
-    /// All tests of all rules, in the files' order.
+    /// All tests of all transformations and rules, in the files' order.
     ///
     /// - Parameters:
     ///   - filter: runs only tests whose rule or name contains it.
@@ -93,7 +93,7 @@ package struct RuleTestRunner {
     private mutating func run(_ filter: String?, _ deadline: ContinuousClock.Instant?) -> [Trial] {
         let documents = RuleDocuments(sources)
         var trials: [Trial] = []
-        for object in documents.objects where object.kind == .rule {
+        for object in documents.transformations + documents.objects.filter({ $0.kind == .rule }) {
             let tests = (object.node["tests"]?.items ?? []).enumerated().map { index, node in
                 (node: node, number: index + 1, name: node["name"]?.text ?? "\(index + 1)")
             }.filter { test in filter.map { object.name.hasSubstring($0) || test.name.hasSubstring($0) } ?? true }
@@ -106,16 +106,19 @@ package struct RuleTestRunner {
                         [test.node.problem(.badTest, "the time limit for tests expired before this test began")], nil,
                         nil
                     )
-                    : run(object.name, test.node, test.number, documents.testDefaults)
+                    : object.kind == .rule
+                        ? run(object.name, test.node, test.number, documents.testDefaults)
+                        : run(transformation: object.name, test.node, test.number, documents.testDefaults)
                 let result = RuleTestResult(
-                    rule: object.name, name: test.name, origin: DefinitionOrigin(test.node), failures: failures,
+                    rule: object.kind == .rule ? object.name : ResourceKind.transformation.id(object.name),
+                    name: test.name, origin: DefinitionOrigin(test.node), failures: failures,
                     duration: ContinuousClock.now - start, unusable: seen?.unusable)
                 trials.append(
                     Trial(
                         result: result, node: test.node, number: test.number, expect: expect,
                         seen: seen ?? RuleTrialResult()))
             }
-            guard coverage != nil else { continue }
+            guard coverage != nil, object.kind == .rule else { continue }
             // A statement with a secret can be read only with a test's variables.
             let references = RuleTestFields.References(of: tests.first?.node, defaults: documents.testDefaults)
             if let definition = rules(references).definition.rule(object.name) {
@@ -143,6 +146,24 @@ package struct RuleTestRunner {
         }
         let compiled = coverage?.compiled(definition) ?? definition.compiled
         let seen = RuleTrial(definition, compiled, rules, test, nodeName).run()
+        return (RuleTestCheck(expect: test.expect, seen: seen).failures(), test.expect, seen)
+    }
+
+    private mutating func run(
+        transformation name: String, _ node: YAMLNode, _ number: Int, _ defaults: YAMLNode?
+    ) -> (failures: [ConfigProblem], expect: RuleExpectation?, seen: RuleTrialResult?) {
+        let references = RuleTestFields.References(of: node, defaults: defaults)
+        let rules = rules(references)
+        guard let trial = TransformationTrial(of: name, in: rules.definition) else {
+            let problems = rules.broken[ResourceKind.transformation.id(name)]
+            return (problems ?? [node.problem(.badTest, "the transformation cannot be read")], nil, nil)
+        }
+        var context = ReadContext(path: ["transformations", name, "tests", "\(number)"])
+        guard
+            let test = RuleTestFields.read(
+                node, number: number, of: nil, defaults: defaults, typed: trial.typed, &context)
+        else { return (context.problems, nil, nil) }
+        let seen = trial.run(test, at: node, in: EvaluationContext(node: nodeName, environment: references.variables))
         return (RuleTestCheck(expect: test.expect, seen: seen).failures(), test.expect, seen)
     }
 

@@ -12,6 +12,7 @@ struct RuleTrial {
     private let test: RuleTestCase
     private let offline: OfflineRun
     private let checks: OfflineChecks
+    private let transformations: OfflineTransformations
 
     /// - Parameter compiled: the definition's statement; it may count the branches it takes.
     init(
@@ -25,6 +26,7 @@ struct RuleTrial {
             compiled, state: definition.state, filters: definition.gate,
             in: EvaluationContext(node: nodeName, random: RandomSource(seed: 1)))
         checks = OfflineChecks(compiled, rules.definition.validations, beside: offline.context)
+        transformations = OfflineTransformations(rules.definition.transformations, beside: offline.context)
     }
 
     func run() -> RuleTrialResult {
@@ -44,13 +46,17 @@ struct RuleTrial {
                 if let problem = forget(key, receive) { seen.refusals.append(problem) }
             case nil:
                 let rows = seen.rows.count
-                let columns = input.columns + sparkplugColumns(of: input, &births)
-                if listens(to: input) {
-                    let event = DictionaryEvent(columns)
-                    if let refusal = checks.refusal(of: event, input.event) {
+                let aliases = sparkplugColumns(of: input, &births)
+                var result = input
+                let transformed = transformations.apply(to: input.columns, input.event)
+                result.columns = transformed.columns
+                if listens(to: result) {
+                    if let refusal = checks.refusal(of: DictionaryEvent(input.columns + aliases), input.event) {
                         seen.errors.append(.rejected(name: OfflineChecks.errorName, reason: refusal))
+                    } else if transformed.isRefused {
+                        seen.errors += transformed.errors.suffix(1)
                     } else {
-                        offline.feed(event, receive)
+                        offline.feed(DictionaryEvent(result.columns + aliases), receive)
                     }
                 }
                 seen.passes.append(seen.rows.count > rows)

@@ -35,8 +35,28 @@ struct DocumentUpgrade {
                 return (upgrade.text, upgrade.notes)
             }
         }
+        result.change("message_transformation.transformations.*") { transformation($0) }
         result.change("version") { $0.made(.scalar("2"), style: $0.style) }
         return statesVersion && result["version"] == nil ? result.inserting("version", "2", before: nil) : result
+    }
+
+    private mutating func transformation(_ node: YAMLNode) -> YAMLNode {
+        var result = node
+        // Version 1 reads a sole `true` or `false` as text.
+        result.change("operations.*") { operation in
+            guard operation["key"]?.text?.hasPrefix("payload") == true else { return operation }
+            var operation = operation
+            operation.change("value") { value in
+                value.text.flatMap(Bool.init).map { value.made(.scalar("'\($0)'"), style: .doubleQuoted) } ?? value
+            }
+            return operation
+        }
+        let types = ["payload_decoder", "payload_encoder"].compactMap { node[$0]?["type"] }
+        if let type = types.first(where: { $0.text != "none" && $0.text != "json" }) {
+            remarks.append(
+                .init("version 2 reads and writes bytes and protobuf's well-known types differently", at: type))
+        }
+        return result
     }
 
     // MARK: Rules

@@ -146,9 +146,9 @@ extension Alarms {
             "payloads_invalid", .warning, .rules, about: .payloadCheck,
             title: ("Many payloads are invalid", "大量 Payload 无效"),
             meaning: (
-                "A declaration or validation has found ten [invalid "
+                "A declaration, validation or transformation has found ten [invalid "
                     + "messages](dropped-messages.md#invalid-payloads) on this node.",
-                "多条消息的 Payload 不符合声明的格式或验证规则。请在“主题”页面的“Payload 格式”中查看最近的错误。"
+                "多条消息的 Payload 不符合声明的格式或验证规则，或者无法转换。请在“主题”页面的“Payload 格式”中查看最近的错误。"
             ),
             quietMinutes: 5
         ) {

@@ -41,7 +41,7 @@ package enum RuleFileExcerpt {
         switch node.content {
         case .scalar: return node
         case .sequence(let items):
-            // A validation is an item with a name.
+            // A validation or a transformation is an item with a name.
             let rest = items.filter { item in item["name"].map { !keys.contains($0.start) } ?? true }
             return node.made(.sequence(rest))
         case .mapping(let entries):

@@ -152,6 +152,10 @@ package enum RuleTestInput {
             columns["path"] = text("")
             columns["reason"] = text("the payload is not JSON")
             columns["offset"] = .integer(0)
+        case .messageTransformationFailed:
+            columns["transformation"] = text("test")
+            columns["action"] = word("reject")
+            columns["reason"] = text("the payload is not JSON, at byte 0")
         case .clientDisconnected: columns["reason"] = word("normal")
         case .clientCheckAuthnComplete: columns["reason_code"] = text("success")
         default: break

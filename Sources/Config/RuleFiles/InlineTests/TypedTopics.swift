@@ -1,12 +1,15 @@
 package import RuleEngine
 
-/// The binary formats of the topics that a rule is tested or tried on.
+/// The binary formats of the topics that a rule or a transformation is tested or tried on.
 package struct TypedTopics {
     package static let none = TypedTopics()
 
     private var catalog = PayloadCatalog.empty
     /// For a message without a topic: a declared one that FROM matches. Nil if there is none, or if FROM matches the default.
     package private(set) var sampleTopic: String?
+
+    /// For the topics without a declaration.
+    private var decoder: WrittenPayload?
 
     private init() {}
 
@@ -21,6 +24,12 @@ package struct TypedTopics {
         sampleTopic = filters.flatMap { filter in declared.compactMap { Self.topic(matching: filter, $0) } }.first
     }
 
+    package init(_ transformation: MessageTransformation, in catalog: PayloadCatalog) {
+        self.catalog = catalog
+        sampleTopic = transformation.topics.lazy.compactMap { Self.topic(matching: $0, $0) }.first
+        if case .binary(let codec) = transformation.decoder { decoder = WrittenPayload(codec) }
+    }
+
     /// Nil unless the event has a payload, and its topic a binary format.
     package func format(of columns: [String: StoredValue]) -> WrittenPayload? {
         guard columns["payload"] != nil, case .string(let topic)? = columns["topic"] else { return nil }
@@ -28,7 +37,7 @@ package struct TypedTopics {
     }
 
     package func format(ofTopic topic: [UInt8]) -> WrittenPayload? {
-        topic.withUnsafeBytes { catalog.declaration(for: $0) }.flatMap { WrittenPayload($0) }
+        topic.withUnsafeBytes { catalog.declaration(for: $0) }.flatMap { WrittenPayload($0) } ?? decoder
     }
 
     /// A topic that both filters match, with `1` where both have a wildcard.

@@ -41,6 +41,11 @@ package struct WrittenPayload {
         name = declaration.formatName
     }
 
+    package init(_ codec: any PayloadCodec) {
+        self.codec = codec
+        name = "the format of the transformation"
+    }
+
     /// `{hex: …}` and `{base64: …}` give the payload's bytes. Inside a value, `{$hex: …}` and `{$base64: …}` give a string's.
     package func bytes(of node: YAMLNode) throws(Misfit) -> [UInt8] {
         if let text = node.text { return try bytes(ofText: Array(text.utf8)) }

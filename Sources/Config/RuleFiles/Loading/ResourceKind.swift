@@ -1,6 +1,6 @@
 /// The objects of rule files that describe data, as opposed to rules and their actions.
 package enum ResourceKind: String, CaseIterable {
-    case table, schema, payload, validation
+    case table, schema, payload, validation, transformation
 
     /// As ``RuleIndexEntry/id``.
     package func id(_ name: String) -> String { "\(rawValue):\(name)" }
@@ -18,8 +18,12 @@ package enum ResourceKind: String, CaseIterable {
         case .schema: ["schema_registry", "schemas"]
         case .payload: ["payloads"]
         case .validation: ["schema_validation", "validations"]
+        case .transformation: ["message_transformation", "transformations"]
         }
     }
+
+    /// Whether its objects act on the messages of their topics, whether or not another object uses them.
+    var actsOnMessages: Bool { self != .table && self != .schema }
 
     /// In messages.
     var noun: String { self == .payload ? "payload declaration" : rawValue }

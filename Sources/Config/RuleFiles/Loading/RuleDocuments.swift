@@ -37,6 +37,7 @@ package struct RawObject {
         case .rule: ["rules", name]
         case .webhook: ["webhooks", name]
         case .archive: ["archive", name]
+        case .transformation: ResourceKind.transformation.path + [name]
         }
     }
 }
@@ -50,7 +51,7 @@ package struct RuleDocuments {
     /// `connectors.<type>`, `actions.<type>` and `rules` to what is merged under each of these.
     private(set) var defaults: [String: YAMLNode] = [:]
     private var resources: [ResourceKind: [YAMLEntry]] = [:]
-    /// By the id of a validation.
+    /// By the id of a validation or a transformation.
     private var resourceVersions: [String: RuleVersion] = [:]
     /// Each `version: 2`.
     private(set) var secondVersionNodes: [YAMLNode] = []
@@ -64,6 +65,7 @@ package struct RuleDocuments {
     static let roots = [
         "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
         "test_defaults", "tables", "sources", "schema_registry", "payloads", "schema_validation",
+        "message_transformation",
     ]
 
     package init(_ sources: [SourceFile]) {
@@ -77,11 +79,20 @@ package struct RuleDocuments {
         }
     }
 
-    /// In the order of the files. A validation's key is its `name`.
+    /// In the order of the files. The key of a validation or a transformation is its `name`.
     subscript(kind: ResourceKind) -> [YAMLEntry] { resources[kind] ?? [] }
 
-    /// The version of a validation's SQL. The other resources mean the same in all versions, and have version 1.
+    /// The version of a validation or a transformation. The other resources mean the same in all versions, and have version 1.
     func version(of kind: ResourceKind, _ name: String) -> RuleVersion { resourceVersions[kind.id(name)] ?? .v1 }
+
+    /// The transformations, each with the version of its file.
+    package var transformations: [RawObject] {
+        self[.transformation].map {
+            RawObject(
+                kind: .transformation, type: "", name: $0.name, key: $0.key, node: $0.value,
+                version: version(of: .transformation, $0.name))
+        }
+    }
 
     func parts(of kind: ResourceKind, _ name: String) -> [YAMLNode] { attachedData[kind.id(name)] ?? [] }
 
@@ -119,7 +130,8 @@ package struct RuleDocuments {
         case "tables": for table in entries(entry.value, entry.name) { add(.table, table) }
         case "payloads": for declaration in entries(entry.value, entry.name) { add(.payload, declaration) }
         case "schema_registry": addSchemaRegistry(entry.value)
-        case "schema_validation": addSchemaValidation(entry.value, version)
+        case "schema_validation": addList(.validation, entry.value, version)
+        case "message_transformation": addList(.transformation, entry.value, version)
         case "compat":
             problems.append(entry.key.problem(.notSupported, "compat is not supported yet", hint: "remove it"))
         case "bridges":
@@ -197,18 +209,20 @@ package struct RuleDocuments {
         }
     }
 
-    private mutating func addSchemaValidation(_ node: YAMLNode, _ version: RuleVersion) {
-        for entry in entries(node, "schema_validation") {
-            guard entry.name == "validations" else {
-                unknown(entry.key, entry.name, "schema_validation", ["validations"])
+    /// For the kinds whose order matters.
+    private mutating func addList(_ kind: ResourceKind, _ node: YAMLNode, _ version: RuleVersion) {
+        let (root, list) = (kind.path[0], kind.path[1])
+        for entry in entries(node, root) {
+            guard entry.name == list else {
+                unknown(entry.key, entry.name, root, [list])
                 continue
             }
             for item in entry.value.items ?? (entry.value.isNull ? [] : [entry.value]) {
                 if let name = item["name"], name.text != nil, !name.isNull {
-                    add(.validation, YAMLEntry(key: name, value: item))
-                    resourceVersions[ResourceKind.validation.id(name.text ?? "")] = max(version, .v1)
+                    add(kind, YAMLEntry(key: name, value: item))
+                    resourceVersions[kind.id(name.text ?? "")] = max(version, .v1)
                 } else {
-                    let message = "schema_validation.validations is a list of mappings, each with the key \"name\""
+                    let message = "\(root).\(list) is a list of mappings, each with the key \"name\""
                     problems.append(item.problem(.missingKey, message))
                 }
             }

@@ -23,7 +23,7 @@ package struct RuleFileLoader {
     package struct LoadOptions: Sendable {
         package var environment: Environment
         package var secrets = SecretSource.placeholders(except: [:])
-        /// A member of the cluster that knows neither version 2 nor `$events/message_queued`.
+        /// A member of the cluster that lacks feature level 9.
         package var olderNode: OlderNode?
         /// `name@host`.
         package var nodeName: String
@@ -93,7 +93,7 @@ package struct RuleFileLoader {
     private mutating func run() {
         readVariables()
         result.interpolator = interpolator
-        readValidations()
+        readValidationsAndTransformations()
         let rules = allRules()
         var actions = documents.objects.filter { $0.kind == .action }
         var connectors = documents.objects.filter { $0.kind == .connector }
@@ -178,20 +178,29 @@ package struct RuleFileLoader {
         }
     }
 
-    private mutating func readValidations() {
+    private mutating func readValidationsAndTransformations() {
+        result.definition.validations = read(.validation, as: ValidationReader.self).compactMap(\.validation)
+        result.definition.transformationDefinitions = read(.transformation, as: TransformationReader.self)
+            .compactMap(\.definition)
+        problems += documents[.transformation].compactMap { options.olderNode?.problem("a transformation", at: $0.key) }
+    }
+
+    private mutating func read<Reader: StageReader>(_ kind: ResourceKind, as _: Reader.Type) -> [Reader] {
         let variables = SharedVariables(documents)
-        for entry in documents[.validation] {
-            let version = documents.version(of: .validation, entry.name)
-            var reader = ValidationReader(entry, version, variables, dependencies, isRestricted: options.isRestricted)
+        return documents[kind].map { entry in
+            let version = documents.version(of: kind, entry.name)
+            var reader = Reader(entry, version, variables, dependencies, isRestricted: options.isRestricted)
             if reader.problems.hasErrors, options.payloads != nil {
-                // Another owner's version of a schema or table must not take a validation away.
+                // Another owner's version of a schema or table must not take the object away.
                 let own = RuleDependencies(RuleTables(documents, given: [:]), RulePayloads(documents))
-                reader = ValidationReader(entry, version, variables, own, isRestricted: options.isRestricted)
+                let second = Reader(entry, version, variables, own, isRestricted: options.isRestricted)
+                if !second.problems.hasErrors { reader = second }
             }
             problems += reader.problems
-            if let validation = reader.validation { result.definition.validations.append(validation) }
-            guard reader.problems.hasErrors else { continue }
-            result.broken[ResourceKind.validation.id(entry.name)] = reader.problems.filter { $0.severity == .error }
+            if reader.problems.hasErrors {
+                result.broken[kind.id(entry.name)] = reader.problems.filter { $0.severity == .error }
+            }
+            return reader
         }
     }
 
@@ -409,6 +418,7 @@ package struct RuleFileLoader {
         case .source:
             _ = SourceRegistry.type(named: object.type)?.fields.read(interpolated(object, &problems), &context)
         case .webhook, .archive: _ = RootSugar.rule(object, &context)
+        case .transformation: break
         }
         problems += context.problems
     }

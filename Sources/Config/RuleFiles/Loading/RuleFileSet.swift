@@ -19,10 +19,15 @@ package enum RuleIndex {
         let variables = documents.variables.map { "\($0.name)=\($0.value.canonicalJSON)" }.sorted().joined(
             separator: "\n")
         let resources = ResourceKind.allCases.flatMap { kind in
-            documents[kind].map { entry in
-                let says = entry.value.canonicalJSON + documents.version(of: kind, entry.name).hashSuffix
+            documents[kind].enumerated().map { index, entry in
+                // A transformation changes with its place in the order.
+                let written =
+                    kind == .transformation
+                    ? entry.value.removing("tests").rest.canonicalJSON + (documents[kind][..<index].last?.name ?? "")
+                    : entry.value.canonicalJSON
+                let says = written + documents.version(of: kind, entry.name).hashSuffix
                 let uses =
-                    [.payload, .validation].contains(kind) && says.contains("${var:")
+                    kind.actsOnMessages && says.contains("${var:")
                     ? variables : AttachedData.fingerprint(documents.parts(of: kind, entry.name))
                 return RuleIndexEntry(
                     id: kind.id(entry.name), hash: DefinitionContent(says, uses).number, file: entry.key.source.name,
@@ -44,12 +49,12 @@ package enum RuleIndex {
     /// What files define and no other file may define again: objects, variables, defaults.
     package static func definitions(_ sources: [SourceFile]) -> Set<String> { RuleDocuments(sources).definitions }
 
-    /// Whether the id is that of a schema, a payload declaration or a validation.
+    /// Whether the id is that of a schema, a payload declaration, a validation or a transformation.
     package static func isAboutPayloads(id: String) -> Bool { ResourceKind(id: id).map { $0 != .table } ?? false }
 
     /// Whether the object has an effect even if no other object uses it.
     package static func actsAlone(id: String) -> Bool {
-        id.hasPrefix("rule:") || [.payload, .validation].contains(ResourceKind(id: id))
+        id.hasPrefix("rule:") || ResourceKind(id: id)?.actsOnMessages == true
     }
 }
 
@@ -136,6 +141,11 @@ extension RuleFileLoader {
             result.definition.validations += definition.validations.filter {
                 set.accepted.contains(ResourceKind.validation.id($0.name))
             }
+            for var own in definition.transformationDefinitions
+            where set.accepted.contains(ResourceKind.transformation.id(own.transformation.name)) {
+                own.isFromAPI = set.isFromAPI
+                result.definition.transformationDefinitions.append(own)
+            }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
             result.unavailable.actions += loaded.unavailable.actions.filter { set.accepts(broken: $0.id) }
             result.unavailable.rules += loaded.unavailable.rules.filter { set.accepts(broken: "rule:\($0.id)") }
@@ -146,6 +156,7 @@ extension RuleFileLoader {
             result.problems += loaded.problems
             result.files += loaded.files
         }
+        result.definition.transformationDefinitions.sort(by: TransformationDefinition.isOrdered)
         return result
     }
 }

@@ -6,9 +6,9 @@ import Sinks
 /// An object of a rule file as it is written: without defaults, and with its references unresolved.
 package struct RuleObjectDocument: Sendable {
     package enum Kind: String, Sendable, Codable, CaseIterable {
-        case rule, action, connector, source, webhook, archive
+        case rule, action, connector, source, webhook, archive, transformation
 
-        /// Its key at the root of a rule file.
+        /// Its key at the root of a rule file; that of transformations is one level deeper.
         package var root: String { self == .archive ? "archive" : rawValue + "s" }
 
         /// False for connectors and sources. A connector's templates follow the version of the action that uses it.
@@ -20,7 +20,7 @@ package struct RuleObjectDocument: Sendable {
             case .action: SinkRegistry.names
             case .connector: SinkRegistry.connectors.map(\.name)
             case .source: SourceRegistry.all.map { $0.typeName }
-            case .rule, .webhook, .archive: []
+            case .rule, .webhook, .archive, .transformation: []
             }
         }
 
@@ -55,7 +55,7 @@ package struct RuleObjectDocument: Sendable {
     package var id: String {
         switch kind {
         case .connector, .action, .source: "\(kind.rawValue):\(type):\(name)"
-        case .rule: "rule:\(name)"
+        case .rule, .transformation: "\(kind.rawValue):\(name)"
         case .webhook, .archive: "rule:\(name)\(RootSugar.suffix(kind))"
         }
     }
@@ -70,8 +70,10 @@ package struct RuleObjectDocument: Sendable {
     package var hasValidName: Bool { RuleDocuments.isName(name) }
 
     package static func all(in sources: [SourceFile]) -> [RuleObjectDocument] {
-        RuleDocuments(sources).objects.map { object in
-            let value = JSONValue(Array(object.node.removing("tests").0.json.utf8))
+        let documents = RuleDocuments(sources)
+        return (documents.objects + documents.transformations).map { object in
+            var value = JSONValue(Array(object.node.removing("tests").0.json.utf8))
+            if object.kind == .transformation { value?["name"] = nil }
             return RuleObjectDocument(
                 object.kind, type: object.type, name: object.name, value: value ?? [:], version: object.version)
         }

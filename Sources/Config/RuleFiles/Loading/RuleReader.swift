@@ -104,10 +104,11 @@ struct RuleReader {
             )
         }
         // A wildcard compiles on every version.
-        if let olderNode, compiled?.topics.contains(.event(.messageQueued)) == true,
-            EventName.messageQueued.topics.contains(where: { sql.contains($0) })
-        {
-            context.report(olderNode.problem("$events/message_queued", at: node))
+        for event in [EventName.messageQueued, .messageTransformationFailed] {
+            guard let olderNode, compiled?.topics.contains(.event(event)) == true,
+                event.topics.contains(where: { sql.contains($0) })
+            else { continue }
+            context.report(olderNode.problem(event.topics[0], at: node))
         }
         return compiled
     }

@@ -48,7 +48,17 @@ enum PayloadFields {
 
 /// An entry of `schema_validation.validations`. [EMQX schema_validation]
 enum ValidationFields {
-    enum FailureAction: String, Sendable, CaseIterable { case drop, disconnect, ignore }
+    enum FailureAction: String, Sendable, CaseIterable {
+        case drop, disconnect, ignore
+
+        var action: PayloadDeclaration.InvalidAction {
+            switch self {
+            case .drop: .reject
+            case .disconnect: .disconnect
+            case .ignore: .pass
+            }
+        }
+    }
 
     static let name = Field("name", .nonEmptyString, .required, hotReload: true, doc: "Unique among the validations.")
     static let enable = Field("enable", .bool, default: true, hotReload: true, doc: "Whether it is enabled.")
@@ -104,7 +114,7 @@ enum CheckFields {
 
 extension FieldType {
     /// The same type, which says of EMQX's other schema types that they are not supported.
-    fileprivate func refusingOtherCodecs() -> FieldType {
+    func refusingOtherCodecs() -> FieldType {
         let (read, expectation) = (read, expectation)
         return FieldType(expectation, show: show) { node, context in
             guard let word = node.text?.lowercased(), ["avro", "external_http"].contains(word) else {

@@ -1,15 +1,15 @@
 import Buffers
 import ConfigSchema
 
-/// Replaces the references in declarations and validations. It takes only variables that are the same on every node: a node
-/// that lacked a value would accept the messages that the others reject.
+/// Replaces the references in declarations, validations and transformations. It takes only variables that are the same on
+/// every node: a node that lacked a value would accept the messages that the others reject.
 struct SharedVariables {
     private var interpolator = Interpolator(environment: Environment(variables: [:]) { _ in nil })
     /// The beginnings of the references whose values may differ between nodes.
     private var localReferences = ["${env:", "${file:", "${secret:", "${node:"]
 
     init(_ documents: RuleDocuments) {
-        guard !documents[.payload].isEmpty || !documents[.validation].isEmpty else { return }
+        guard ResourceKind.allCases.contains(where: { $0.actsOnMessages && !documents[$0].isEmpty }) else { return }
         for entry in documents.variables {
             // The loader reports the problems of variables.
             var problems: [ConfigProblem] = []

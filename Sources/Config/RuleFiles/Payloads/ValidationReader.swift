@@ -2,7 +2,7 @@ import ConfigSchema
 import RuleEngine
 
 /// Reads one entry of `schema_validation.validations`.
-struct ValidationReader {
+struct ValidationReader: StageReader {
     /// Nil if it is disabled or has errors.
     private(set) var validation: PayloadValidation?
     private var context: ReadContext
@@ -12,7 +12,6 @@ struct ValidationReader {
     /// Of the schemas, tables and declarations that its checks use.
     private var fingerprint = ""
 
-    /// - Parameter isRestricted: see `LoadOptions.isRestricted`.
     init(
         _ entry: YAMLEntry, _ version: RuleVersion, _ variables: SharedVariables, _ dependencies: RuleDependencies,
         isRestricted: Bool
@@ -34,15 +33,10 @@ struct ValidationReader {
         let checks = values[ValidationFields.checks].compactMap { check($0, topics) }
         guard context.errorCount == 0, values[ValidationFields.enable] else { return nil }
         assert(checks.count == values[ValidationFields.checks].count, "A check that is left out has an error.")
-        let onInvalid: PayloadDeclaration.InvalidAction =
-            switch values[ValidationFields.failureAction] {
-            case .drop: .reject
-            case .disconnect: .disconnect
-            case .ignore: .pass
-            }
         let written = values.node.removing(PayloadFields.description.name).rest.canonicalJSON
         return PayloadValidation(
-            name: name, topics: topics, strategy: values[ValidationFields.strategy], onInvalid: onInvalid,
+            name: name, topics: topics, strategy: values[ValidationFields.strategy],
+            onInvalid: values[ValidationFields.failureAction].action,
             checks: checks, contentHash: DefinitionContent(written, fingerprint + version.hashSuffix).hash)
     }
 

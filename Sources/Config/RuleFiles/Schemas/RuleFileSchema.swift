@@ -37,6 +37,7 @@ package enum RuleFileSchema {
         var shapes: [ObjectType: ValueShape] = [
             ObjectType(kind: .rule): rule, ObjectType(kind: .webhook): rootWebhook,
             ObjectType(kind: .archive): rootArchive,
+            ObjectType(kind: .transformation): .object(TransformationFields.all),
         ]
         for type in SourceRegistry.all { shapes[ObjectType(kind: .source, type: type.typeName)] = .object(type.fields) }
         for type in SinkRegistry.all {
@@ -68,6 +69,7 @@ package enum RuleFileSchema {
         }
         let schemas = key("schemas", .map(.object(SchemaFields.all)), "Protobuf and JSON schemas by name.")
         let validations = key("validations", .list(.object(ValidationFields.all)), "Run in this order.")
+        let transformations = key("transformations", .list(.object(TransformationFields.all)), "Run in this order.")
         return FieldSet(
             "rule file",
             [
@@ -84,6 +86,9 @@ package enum RuleFileSchema {
                 key(
                     "schema_validation", .object(named: "schema_validation", [validations]),
                     "EMQX's checks of messages."),
+                key(
+                    "message_transformation", .object(named: "message_transformation", [transformations]),
+                    "Changes to messages, before rules and subscribers get them."),
                 key("sources", .object(named: "sources", sources), "Subscriptions to other brokers, by type."),
                 rules,
             ] + sinks { .map($0) })

@@ -67,7 +67,9 @@ package struct ArchiveRowWriter {
         case UInt8(ascii: "f") where key.equals("flags"): flags = value
         case UInt8(ascii: "r") where key.equals("reason") || key.equals("reason_code") || key.equals("result"):
             // A fault names parts of the payload, and viewers see the column. The members are sorted by their keys.
-            if event.bytes.equals("schema.validation_failed") { return false }
+            if event.bytes.equals("schema.validation_failed") || event.bytes.equals("message.transformation_failed") {
+                return false
+            }
             reason = value
         default:
             return key.equals("timestamp") || key.equals("node") || key.equals("metadata")

@@ -27,8 +27,10 @@ package enum TraceResult: String, Sendable {
     case delayed
     /// Of no rule: the message is a client's will.
     case will
-    /// Of a declaration or a validation, with `on_invalid` as the step's action.
+    /// Of a declaration, a validation or a transformation that has failed, with `on_invalid` as the step's action.
     case invalid
+    /// Of a transformation, with its changes as the step's detail.
+    case transformed
     /// Stands for steps beyond a record's limit.
     case omitted
     /// Of a rule's state; see ``StateStep``.
@@ -82,11 +84,13 @@ package enum TraceRecord {
         append(id, at: milliseconds, event: "state", generation: 0, parent: .none, steps: steps, to: output)
     }
 
-    /// - Parameter steps: one that is ``TraceResult/invalid``.
+    /// - Parameters:
+    ///   - stage: `validation` or `transformation`.
+    ///   - steps: each is ``TraceResult/invalid`` or ``TraceResult/transformed``.
     package static func append(
-        validation id: SourceMessageID, at milliseconds: Int64, steps: Bytes, to output: OutputBuffer
+        _ id: SourceMessageID, at milliseconds: Int64, stage: StaticString, steps: Bytes, to output: OutputBuffer
     ) {
-        append(id, at: milliseconds, event: "validation", generation: 0, parent: .none, steps: steps, to: output)
+        append(id, at: milliseconds, event: stage, generation: 0, parent: .none, steps: steps, to: output)
     }
 
     @inline(__always)

@@ -63,6 +63,16 @@ def rules(url: str) -> dict:
         "version": 1,
         "archive": {"flow": {"trigger": "fate/#", "deliveries": ["fate/#"]}},
         "payloads": {"strict": {"topics": "fate/validation_failed", "format": "json", "on_invalid": "reject"}},
+        "message_transformation": {
+            "transformations": [
+                {
+                    "name": "stamp",
+                    "topics": "fate/transformation_failed",
+                    "failure_action": "drop",
+                    "operations": [{"key": "payload.by", "value": "clientid"}],
+                }
+            ]
+        },
         "rules": {
             "passes": rule("fate/through_rules", "passes"),
             "filters": rule("fate/through_rules", "never", rest="WHERE payload = 'other'"),
@@ -385,6 +395,13 @@ def validation_failed(world: World, topic: str) -> None:
     message = world.publish(topic).dropped("validation_failed")
     message.has("received", message.publisher, "refused").has("received", "payload:strict", "invalid", "reject")
     assert message.code == 0x99
+
+
+@fate
+def transformation_failed(world: World, topic: str) -> None:
+    message = world.publish(topic).dropped("transformation_failed")
+    message.has("received", message.publisher, "refused").has("received", "transformation:stamp", "invalid", "reject")
+    assert message.code == 0x83
 
 
 @fate

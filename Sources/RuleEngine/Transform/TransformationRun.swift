@@ -1,0 +1,247 @@
+package import Buffers
+import Topics
+
+/// Applies transformations to one message after another, and gives their expressions the message as it is so far. It does
+/// not allocate unless a transformation fails. Confined to one thread. [ADR-0072]
+package final class TransformationRun: EventColumns {
+    /// What a transformation can change. The bytes lie in the original message or in the context's arena.
+    package struct Fields {
+        package var topic: Bytes
+        /// Between two transformations, it may be a decoded value.
+        package var payload: Value
+        package var qos: UInt8
+        package var isRetained: Bool
+        /// An object of the user properties that have been set.
+        package fileprivate(set) var userProperties = Value.emptyObject
+
+        package init(topic: Bytes, payload: Bytes, qos: UInt8, isRetained: Bool) {
+            self.topic = topic
+            self.payload = .string(payload)
+            self.qos = qos
+            self.isRetained = isRetained
+        }
+    }
+
+    /// What a result must stay within.
+    package struct Limits {
+        /// Of the publisher.
+        package var mountpoint = ""
+        package var maxTopicLevels = Int.max
+        package var maxPayloadBytes = EvaluationLimits.outputBytes
+
+        package init() {}
+    }
+
+    private static let retain = Column("retain")
+    private static let userProperty = Column("user_property")
+
+    package let present: [Column] = []
+    package var limits = Limits()
+    package private(set) var fields: Fields
+    /// The latest fields whose payload is encoded.
+    package private(set) var result: Fields
+
+    private let context: EvaluationContext
+    private var original: (any EventColumns)?
+    /// An empty retained message deletes its topic's retained message, and must go on doing that. [MQTT-3.3.1-6]
+    package private(set) var isDeletion = false
+
+    package init(in context: EvaluationContext) {
+        self.context = context
+        let none = Bytes(start: nil, count: 0)
+        fields = Fields(topic: none, payload: none, qos: 0, isRetained: false)
+        result = fields
+    }
+
+    /// Resets the context's arena.
+    /// - Parameter event: the message's `message.publish`, for the variables that no transformation changes.
+    package func begin(_ fields: Fields, of event: any EventColumns) {
+        context.arena.reset()
+        context.arena.admit(inputBytes: Int(fields.payload.count))
+        self.fields = fields
+        result = fields
+        original = event
+        isDeletion = fields.isRetained && fields.payload.count == 0
+    }
+
+    /// - Parameter isLast: whether it must leave the payload encoded.
+    /// - Returns: nil if it has succeeded. After a failure, none of its changes remain.
+    package func apply(_ transformation: MessageTransformation, isLast: Bool) -> PayloadFault? {
+        let before = fields
+        defer { context.frame.end() }
+        do throws(PayloadFault) {
+            try run(transformation, isLast: isLast)
+            if fields.payload.isText { result = fields }
+            return nil
+        } catch {
+            fields = before
+            return error
+        }
+    }
+
+    private func run(_ transformation: MessageTransformation, isLast: Bool) throws(PayloadFault) {
+        let (topic, payload) = (fields.topic, fields.payload)
+        let decoder = isDeletion ? .none : format(transformation.decoder, of: transformation, otherwise: .json)
+        try decode(as: decoder, allowsDecoded: transformation.decoder.isSame(as: .auto))
+        for index in transformation.steps.indices where !isDeletion || transformation.steps[index].field == .topic {
+            do throws(EvaluationError) {
+                if index == 0 || isDeletion { try context.frame.begin(self, slotCount: 0) }
+                try perform(transformation.steps[index])
+            } catch {
+                throw PayloadFault("cannot set \(transformation.operations[index].key): \(error.explanation)")
+            }
+        }
+        if compareBytes(topic, fields.topic) != 0 { try checkTopic(changedFrom: topic) }
+        guard !isDeletion else { return }
+        let encoder = format(
+            transformation.encoder, of: transformation, otherwise: decoder.isSame(as: .none) ? .json : decoder)
+        if transformation.setsPayload || !payload.isText || !decoder.isSame(as: encoder) {
+            try encode(as: encoder, isLast: isLast)
+        } else {
+            fields.payload = payload
+        }
+    }
+
+    // MARK: Payloads
+
+    /// Resolves `auto` for the topic as it is at present.
+    private func format(
+        _ format: MessageTransformation.Format, of transformation: MessageTransformation,
+        otherwise: MessageTransformation.Format
+    ) -> MessageTransformation.Format {
+        guard case .auto = format else { return format }
+        guard let declaration = transformation.catalog.declaration(for: fields.topic) else { return otherwise }
+        return declaration.codec.map { .binary($0) } ?? .json
+    }
+
+    private func decode(as format: MessageTransformation.Format, allowsDecoded: Bool) throws(PayloadFault) {
+        guard fields.payload.isText else {
+            if allowsDecoded || format.isSame(as: .none) { return }
+            throw PayloadFault("an earlier transformation has not encoded the payload")
+        }
+        do throws(EvaluationError) {
+            switch format {
+            case .none, .auto: break
+            case .json: fields.payload = try JSON.decode(fields.payload.bytes, in: context.arena)
+            case .binary(let codec): fields.payload = try codec.decode(fields.payload.bytes, in: context.arena)
+            }
+        } catch { throw PayloadFault(error) }
+    }
+
+    private func encode(as format: MessageTransformation.Format, isLast: Bool) throws(PayloadFault) {
+        let (arena, value) = (context.arena, fields.payload)
+        do throws(EvaluationError) {
+            switch format {
+            case .none, .auto:
+                // Differs from EMQX, which fails for a number too.
+                if isLast, value.kind != .object, value.kind != .array {
+                    fields.payload = try value.text(in: arena, style: .exact)
+                }
+            case .json:
+                arena.scratch.removeAll()
+                try JSON.append(value, to: arena.scratch, undefinedAs: .null, keepsBytes: true, limit: arena.limit)
+                fields.payload = try arena.string(copying: arena.scratch.bytes)
+            case .binary(let codec): fields.payload = try codec.encoded(value, in: arena)
+            }
+        } catch { throw PayloadFault(error) }
+        guard fields.payload.isText || !isLast else {
+            throw PayloadFault("the payload is not encoded; set payload_encoder")
+        }
+        guard !fields.payload.isText || fields.payload.count <= limits.maxPayloadBytes else {
+            throw PayloadFault("the payload exceeds \(limits.maxPayloadBytes) bytes; raise mqtt.max_packet_size")
+        }
+    }
+
+    // MARK: Operations
+
+    private func perform(_ step: MessageTransformation.Step) throws(EvaluationError) {
+        let value = try step.evaluate(context.frame)
+        switch step.field {
+        case .payload:
+            try context.frame.take(value)
+            fields.payload = try setting(step.keys.elements[...], of: fields.payload, to: value)
+        case .topic: fields.topic = try text(of: value)
+        case .userProperty:
+            let text = Value.string(try text(of: value))
+            fields.userProperties = try setting(step.keys.elements[...], of: fields.userProperties, to: text)
+        case .retain:
+            guard let flag = value.truthValue else { throw Self.invalid("the value is neither true nor false") }
+            fields.isRetained = flag
+        case .qos:
+            let level = value.isText ? NumberText.integer(value.bytes) : value.kind == .integer ? value.integer : nil
+            guard let level, 0...2 ~= level else { throw Self.invalid("the value is not 0, 1 or 2") }
+            fields.qos = UInt8(level)
+        }
+    }
+
+    /// Adds the objects that are missing on the way.
+    private func setting(_ keys: Slice<UnsafeBufferPointer<Value>>, of parent: Value, to value: Value)
+        throws(EvaluationError) -> Value
+    {
+        guard let key = keys.first?.bytes else { return value }
+        guard parent.kind == .object || parent.isUndefined else {
+            throw Self.invalid("its parent is of the type \(parent.kind), not an object")
+        }
+        let child = try setting(keys.dropFirst(), of: parent.member(key), to: value)
+        let changed = try parent.setting(key, to: child, in: context.arena)
+        return try changed.withDefaults(of: parent, in: context.arena)
+    }
+
+    /// The value as a string of MQTT. [MQTT-1.5.4-1] [MQTT-1.5.4-2]
+    private func text(of value: Value) throws(EvaluationError) -> Bytes {
+        guard value.kind != .object, value.kind != .array else {
+            throw Self.invalid("the value is of the type \(value.kind), not text")
+        }
+        let text = value.isMissing ? Value.emptyString.bytes : try value.text(in: context.arena).bytes
+        guard text.count <= TopicSyntax.maximumLength, !text.contains(0), ByteEncodings.isUTF8(text) else {
+            throw Self.invalid("the value is too long, is not UTF-8, or has a null character")
+        }
+        return text
+    }
+
+    private func checkTopic(changedFrom earlier: Bytes) throws(PayloadFault) {
+        let topic = fields.topic
+        guard TopicSyntax.isName(topic) else { throw PayloadFault("the new topic is empty or has a wildcard") }
+        guard TopicSyntax.levels(topic) <= limits.maxTopicLevels else {
+            throw PayloadFault("the new topic has more than \(limits.maxTopicLevels) levels")
+        }
+        guard topic.count > limits.mountpoint.utf8.count, topic.starts(with: limits.mountpoint.utf8) else {
+            throw PayloadFault("the new topic is outside the client's mountpoint")
+        }
+        // The broker's own topics, and the prefixes that it has resolved already, all begin with `$`.
+        guard topic[0] == UInt8(ascii: "$") else { return }
+        let level = topic.prefix { $0 != UInt8(ascii: "/") }
+        guard level.elementsEqual(earlier.prefix { $0 != UInt8(ascii: "/") }), !level.elementsEqual("$SYS".utf8),
+            !level.elementsEqual("$sluice".utf8)
+        else { throw PayloadFault("the new topic begins with $") }
+    }
+
+    private static func invalid(_ reason: String) -> EvaluationError { .badArgument(function: "", reason: reason) }
+
+    // MARK: Variables
+
+    package func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
+        switch column {
+        case .payload: return fields.payload
+        case .topic: return .string(fields.topic)
+        case .qos: return .integer(Int(fields.qos))
+        case .clientid, .username, .peername, .peerhost:
+            let value = try original?.value(of: column, in: context) ?? .undefined
+            return value.isUndefined ? .emptyString : value
+        case Self.retain: return .boolean(fields.isRetained)
+        case Self.userProperty: return try userProperties(fields)
+        default: return try original?.value(of: column, in: context) ?? .undefined
+        }
+    }
+
+    /// An object of the message's own user properties, and those that have been set.
+    package func userProperties(_ fields: Fields) throws(EvaluationError) -> Value {
+        var all =
+            try original?.value(of: .pubProps, in: context).member(Value.string("User-Property").bytes) ?? .undefined
+        if all.isUndefined { all = .emptyObject }
+        for member in fields.userProperties.members {
+            all = try all.setting(member.key, to: member.value, in: context.arena)
+        }
+        return all
+    }
+}
