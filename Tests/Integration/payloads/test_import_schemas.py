@@ -95,6 +95,13 @@ def test_a_node_on_an_imported_export_decodes_and_refuses_messages(imported, slu
 
 
 def test_what_needs_an_unsupported_schema_is_left_out_and_weakening_is_reported(imported):
+    unpack = {
+        "name": "unpack",
+        "topics": "t/#",
+        "failure_action": "drop",
+        "operations": [{"key": "qos", "value": "qos"}],
+    }
+    avro = {"type": "avro", "schema": "user"}
     text = hocon(
         {
             "order": {"type": "json", "source": ORDER},
@@ -117,10 +124,9 @@ def test_what_needs_an_unsupported_schema_is_left_out_and_weakening_is_reported(
             "users": rule("SELECT schema_decode('user', payload) AS v FROM \"u\""),
             "tagged": rule("SELECT avro_decode('confluent', payload, 1) AS v FROM \"c\""),
             "comment": rule("SELECT payload AS v -- schema_decode('user', payload)\nFROM \"p\""),
-            "transformed": rule('SELECT payload.a AS v FROM "t/1"'),
         },
         registry={"external": {"confluent": {"url": "http://127.0.0.1:1", "auth": {"password": "s3cret"}}}},
-        message_transformation={"transformations": [{"name": "unpack", "topics": ["t/#"], "failure_action": "drop"}]},
+        message_transformation={"transformations": [{**unpack, "name": "kept"}, {**unpack, "payload_decoder": avro}]},
     )
     result = imported({"cluster.hocon": text})
     result.check()
@@ -129,7 +135,7 @@ def test_what_needs_an_unsupported_schema_is_left_out_and_weakening_is_reported(
         *(schemas + name for name in ("user", "typo", "torn", "bundle")),
         *(validations + name for name in ("avro", "typos", "logged")),
         "schema_registry.external.confluent",
-        "message_transformation",
+        "message_transformation.transformations.unpack",
         "rule_engine.rules.users",
         "rule_engine.rules.tagged",
     }
@@ -139,7 +145,8 @@ def test_what_needs_an_unsupported_schema_is_left_out_and_weakening_is_reported(
     assert "accepts messages" not in result.notes(validations + "logged")
     assert result.report["notices"][-1].endswith("these validations are left out: avro, typos.")
     assert result.status(schemas + "mail") == "changed" and "format (email)" in result.notes(schemas + "mail")
-    assert "transformation unpack" in result.notes("rule_engine.rules.transformed")
+    assert result.report["notices"][-2].endswith("these transformations are left out: unpack.")
+    assert result.status("message_transformation.transformations.kept") == "imported"
     assert sorted(path.name for path in (result.out / "rules/schemas").iterdir()) == ["mail.json", "order.json"]
 
 

@@ -11,8 +11,6 @@ enum Alternatives {
         "opentelemetry": "Read metrics from prometheus.listen.",
         "slow_subs": "Watch client queues with `sluice ctl clients list`.",
         "topic_metrics": "A rule without actions counts the messages of its topics.",
-        "message_transformation":
-            "Subscribers and rules get the messages as they were published. Transform them with a rule and republish them.",
         "broker": "Sluice has one strategy for all shared subscriptions, mqtt.shared_subscription_strategy.",
         "rules": "EMQX reads rules from rule_engine.rules; move them there and import again.",
     ]

@@ -24,6 +24,8 @@ final class ImportContext {
     var bridgeNames: [String: String] = [:]
     /// The validations that refuse messages in EMQX and are left out.
     var missingValidations: [String] = []
+    /// The enabled transformations that are left out.
+    var missingTransformations: [String] = []
 
     init(_ input: EMQXInput, folder: String, report: ReportBuilder) {
         self.input = input

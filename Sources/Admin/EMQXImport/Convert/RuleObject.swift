@@ -1,10 +1,15 @@
 import EMQXSyntax
 import RuleFiles
 
-/// A converted connector, action, source, rule, schema or validation.
+/// A converted connector, action, source, rule, schema, validation or transformation.
 struct RuleObject {
     /// An object may need those of the kinds before it.
-    enum Kind: String, CaseIterable { case schemas, validations, connectors, actions, sources, rules }
+    enum Kind: String, CaseIterable {
+        case schemas, validations, transformations, connectors, actions, sources, rules
+
+        /// Of validations and transformations: the key above their list.
+        var listRoot: String { self == .validations ? "schema_validation" : "message_transformation" }
+    }
 
     /// An entry of a rule's `actions` or of an action's `fallback_actions`.
     enum Target {
@@ -14,7 +19,7 @@ struct RuleObject {
     }
 
     let kind: Kind
-    /// Empty for a rule, a schema and a validation.
+    /// Empty except for a connector, an action and a source.
     let type: String
     let name: String
     let draft: Draft
@@ -30,6 +35,7 @@ struct RuleObject {
         switch kind {
         case .schemas: ResourceKind.schema.id(name)
         case .validations: ResourceKind.validation.id(name)
+        case .transformations: ResourceKind.transformation.id(name)
         case .connectors: "connector:\(type):\(name)"
         case .actions: "\(type):\(name)"
         case .sources: "source:\(type):\(name)"
@@ -43,9 +49,14 @@ struct RuleObject {
     var sourceIDs: [String] { value["sql"]?.text.matches(of: /\$bridges\/([\w:-]+)/).map { "source:\($0.1)" } ?? [] }
     var actionIDs: [String] { targets.compactMap { if case .action(let id) = $0 { id } else { nil } } }
 
-    /// The schemas that its checks and its SQL name.
+    /// The checks of a validation, or the decoder and the encoder of a transformation.
+    var codecs: [Setting] {
+        (value["checks"]?.items ?? []) + ["payload_decoder", "payload_encoder"].compactMap { value[$0] }
+    }
+
+    /// The schemas that its ``codecs`` and its SQL name.
     var schemaNames: [String] {
-        let parts = kind == .rules ? [value] : kind == .validations ? value["checks"]?.items ?? [] : []
+        let parts = kind == .rules ? [value] : codecs
         // Comments and strings are matched so that they are skipped.
         let call = /--[^\r\n]*|'[^']*'|"[^"]*"|schema_(?:decode|encode|check)\s*\(\s*'([^']*)'/
         return parts.flatMap { part in
@@ -70,9 +81,9 @@ struct RuleObject {
         if !items.isEmpty { value[kind == .rules ? "actions" : "dead_letter"] = .list(items) }
         switch kind {
         case .schemas: document.merge(.nested(["schema_registry", "schemas", name], value))
-        case .validations:
-            let earlier = document.at("schema_validation.validations")?.items ?? []
-            document.merge(.nested(["schema_validation", "validations"], .list(earlier + [value])))
+        case .validations, .transformations:
+            let earlier = document[kind.listRoot]?[kind.rawValue]?.items ?? []
+            document.merge(.nested([kind.listRoot, kind.rawValue], .list(earlier + [value])))
         case .rules: document.merge(.nested([kind.rawValue, name], value))
         case .connectors, .actions, .sources: document.merge(.nested([kind.rawValue, type, name], value))
         }

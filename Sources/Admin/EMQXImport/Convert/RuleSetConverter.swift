@@ -3,8 +3,8 @@ import EMQXSyntax
 import RuleEngine
 import RuleFiles
 
-/// Builds the rule files: one for each rule, with the actions and connectors that only it uses, one for schemas and
-/// validations, and one for the rest. It loads them as a node would, and leaves objects out until they load.
+/// Builds the rule files: one for each rule, with the actions and connectors that only it uses, one for schemas,
+/// validations and transformations, and one for the rest. It loads them as a node would, and leaves objects out until they load.
 final class RuleSetConverter {
     private let context: ImportContext
     private var objects: [RuleObject] = []
@@ -19,7 +19,10 @@ final class RuleSetConverter {
         let sinks = SinkConverter(context)
         sinks.convert()
         objects = sinks.objects + RuleConverter(context: context).convert(adding: sinks.implicitRules)
-        objects += SchemaConverter(context: context).convert() + ValidationConverter(context: context).convert()
+        objects += SchemaConverter(context: context).convert()
+        for kind in [RuleObject.Kind.validations, .transformations] {
+            objects += ValidationConverter(context: context, kind: kind).convert()
+        }
         while true {
             removeBlocked()
             let files = render(inliningSchemas: true)
@@ -51,7 +54,7 @@ final class RuleSetConverter {
         }
         for object in objects where !object.draft.blockers.isEmpty {
             switch object.kind {
-            case .validations: ValidationConverter.reject(object)
+            case .validations, .transformations: ValidationConverter.reject(object)
             case .connectors, .actions, .sources: object.draft.rejectUnlessDisabled()
             case .schemas, .rules: object.draft.reject()
             }
@@ -97,14 +100,8 @@ final class RuleSetConverter {
     }
 
     private func noteDifferences(in definition: RuleSetDefinition) {
-        let transformations = MessageTransformations(context)
-        let topics = Dictionary(definition.rules.map { ($0.id, $0.compiled.topics) }) { first, _ in first }
-        for object in objects {
-            if object.kind == .schemas { SchemaConverter.noteDifferences(of: object, in: definition.payloads) }
-            for name in transformations.names(before: object.kind == .rules ? topics[object.name] ?? [] : []) {
-                object.draft.changes.append(
-                    "It gets its messages without the transformation \(name), which is left out.")
-            }
+        for object in objects where object.kind == .schemas {
+            SchemaConverter.noteDifferences(of: object, in: definition.payloads)
         }
     }
 
@@ -130,7 +127,7 @@ final class RuleSetConverter {
             let file = names.make(from: rule.name)
             for id in [rule.id] + rule.actionIDs + rule.sourceIDs { place(id, in: file) }
         }
-        for object in objects where object.kind == .schemas || object.kind == .validations {
+        for object in objects where [.schemas, .validations, .transformations].contains(object.kind) {
             files[object.id] = Self.schemaFile
         }
         for action in objects where action.kind == .actions {

@@ -52,8 +52,6 @@ enum UnusedRoots {
         switch name {
         case "exhook": value["servers"]?.elements.contains(where: \.isEnabled) != true
         case "plugins": value["states"]?.elements.contains(where: \.isEnabled) != true
-        case "message_transformation":
-            value["transformations"] != nil && MessageTransformations.enabled(in: value).isEmpty
         case "broker": value.keys.allSatisfy(brokerTuning.contains)
         case "multi_tenancy": !value.containsText { !["", "infinity", "false"].contains($0) }
         case "opentelemetry": !value.containsText { $0 == "true" }

@@ -63,7 +63,7 @@ struct RESTDocument {
         } else {
             report.add(
                 "an object of \(file.name)", .leftOut,
-                "It is not a rule, connector, action, bridge, schema, validation, listener, authenticator or authorization source.",
+                "It is not a rule, connector, action, bridge, schema, validation, transformation, listener, authenticator or authorization source.",
                 at: object.place)
         }
     }
