@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from jobs import mqttload, sluice, subscribe_offline, webhook_rules
 from webhooks import ROOT, TOOLS, delivered, receiver
@@ -37,10 +37,32 @@ class Row(NamedTuple):
     messages: int = 4000
     has_session: bool = False
     has_webhook: bool = False
+    # A rule file.
+    rules: dict[str, Any] | None = None
 
+
+# Two ways to add the sender to a JSON payload.
+STAMP = {
+    "name": "t",
+    "topics": "in/#",
+    "failure_action": "drop",
+    "operations": [{"key": "payload.by", "value": "clientid"}],
+}
+TRANSFORMATION = {"message_transformation": {"transformations": [STAMP]}}
+COPY = {
+    "sql": "SELECT topic(2) AS n, map_put('by', clientid, json_decode(payload)) AS p FROM \"in/#\"",
+    "actions": [{"republish": {"topic": "out/${n}", "qos": 1, "payload": "${p}"}}],
+    "consume": True,
+}
+PAIR = "p2p --subs 1 --pubs 1"
 
 ROWS = {
-    "pair": Row(1, "p2p --subs 1 --pubs 1", messages=15_000),
+    "pair": Row(1, PAIR, messages=15_000),
+    "pair beside a transformation": Row(1, PAIR, messages=15_000, rules=TRANSFORMATION),
+    "field by transformation": Row(1, f"{PAIR} --topic in/%i --filter in/%i", messages=15_000, rules=TRANSFORMATION),
+    "field by republish": Row(
+        1, f"{PAIR} --topic in/%i --filter out/%i", messages=15_000, rules={"rules": {"r": COPY}}
+    ),
     "session": Row(1, "drain --pubs 1 --topic w/%i", has_session=True),
     "webhook": Row(1, "drain --pubs 1 --topic w/%i", has_webhook=True),
     "session on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_session=True),
@@ -52,7 +74,8 @@ def run(row: Row, messages: int, wrapper: list[str]) -> None:
     # With several shards, the counts depend on where the clients land.
     wrapper = ["env", "SLUICE_NODE__SHARDS=1", *wrapper]
     with receiver() as url:
-        with sluice(row.nodes, webhook_rules(url, 1) if row.has_webhook else None, wrapper=wrapper) as nodes:
+        files = {"bench.yaml": json.dumps({"version": 2} | row.rules)} if row.rules else None
+        with sluice(row.nodes, webhook_rules(url, 1) if row.has_webhook else files, wrapper=wrapper) as nodes:
             if row.has_session:
                 subscribe_offline(nodes[0])
             mqttload(nodes[-1], f"{row.load} {LOCK_STEP} --count {messages}")
