@@ -172,7 +172,7 @@ extension BrokerConfiguration {
     private func checkAddresses(_ context: inout ReadContext) {
         for (index, listener) in listeners.enumerated() {
             let bind = listener.bind
-            guard let other = listeners[..<index].first(where: { $0.bind.overlaps(bind) }),
+            guard let other = listeners[..<index].first(where: listener.conflicts),
                 let node = listener.bindNode
             else { continue }
             let place = other.bind == bind ? "\(bind)" : "\(bind), the second as \(other.bind)"

@@ -37,6 +37,7 @@ package struct ListenerOptions: Sendable {
     package var kind: Kind
     package var name: String
     package var bind: BindAddress
+    package var isIPv6Only: Bool
     package var maxConnections: Int
     package var maxConnectionsPerAddress: Int
 
@@ -99,6 +100,12 @@ package struct ListenerOptions: Sendable {
         tls = nil
     }
 
+    /// Whether only one of them can listen.
+    func conflicts(with other: ListenerOptions) -> Bool {
+        let areApart = bind.isIPv6 != other.bind.isIPv6 && (bind.isIPv6 ? isIPv6Only : other.isIPv6Only)
+        return bind.overlaps(other.bind) && !areApart
+    }
+
     private static let enable = Field("enable", .bool, default: true, aliases: ["enabled"], doc: "Whether it listens.")
 
     /// The enabled listeners.
@@ -124,6 +131,9 @@ package struct ListenerOptions: Sendable {
         bind = keys.declare(address, placeholder: BindAddress(host: "", port: 0))
         bindNode = keys.values?.node(address)
         keys.accept(Self.enable)
+        isIPv6Only = keys.declare(
+            "ipv6_only", .bool, default: false, emqx: .absent,
+            doc: "Whether `[::]` leaves the port's IPv4 addresses to another listener.")
         maxConnections = keys.declare(
             "max_connections", .intOrInfinity(1...Int.max), default: .infinity, doc: "Further connections are refused."
         ).count(or: .max)

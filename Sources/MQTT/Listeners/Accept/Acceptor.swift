@@ -65,7 +65,8 @@ package final class Acceptor: @unchecked Sendable {  // `listeners` and `lastNum
                 if let path = options.path {
                     (try ListeningSocket.unix(path: path, backlog: options.backlog), port: 0)
                 } else {
-                    try ListeningSocket.tcp(host: options.host, port: port, backlog: options.backlog)
+                    try ListeningSocket.tcp(
+                        host: options.host, port: port, isIPv6Only: options.isIPv6Only, backlog: options.backlog)
                 }
             if options.path == nil { Self.configure(socket.descriptor, context, isTCP: true) }
             return (socket, port)

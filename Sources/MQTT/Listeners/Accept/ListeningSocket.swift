@@ -9,11 +9,16 @@ struct ListeningSocket {
     private let path: String?
 
     /// - Returns: the socket, and the port in use, which tells when 0 was asked for.
-    static func tcp(host: String, port: Int, backlog: Int) throws(TransportError) -> (ListeningSocket, port: Int) {
+    static func tcp(host: String, port: Int, isIPv6Only: Bool, backlog: Int) throws(TransportError) -> (
+        ListeningSocket, port: Int
+    ) {
         var address = try SocketAddress(host: host, port: port)
         let descriptor = try make(Int32(address.family))
         var yes: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, 4)
+        if isIPv6Only, Int32(address.family) == AF_INET6 {
+            setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &yes, 4)
+        }
         guard address.withPointer({ bind(descriptor, $0, $1) }) == 0 else { throw closing(descriptor, "bind") }
         guard listen(descriptor, Int32(clamping: backlog)) == 0 else { throw closing(descriptor, "listen") }
         return (ListeningSocket(descriptor: descriptor, path: nil), SocketAddress.local(of: descriptor)?.port ?? port)
