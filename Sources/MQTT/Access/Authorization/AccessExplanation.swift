@@ -20,7 +20,7 @@ package struct AccessExplanation: Sendable {
         case .decided(let decision): self.decision = decision
         case .asks(let index): decision = Self.ask(index, of: chain, client, question)
         }
-        question.withRequest { findRule(client, $0, in: chain) }
+        question.withRequest { findRule(client, $0.matchingDollar(chain.settings.matchesDollar), in: chain) }
     }
 
     private static func ask(

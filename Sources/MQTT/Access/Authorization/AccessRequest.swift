@@ -8,12 +8,20 @@ package struct AccessRequest {
     package var qos: UInt8
     package var isRetained: Bool
     package var topic: Bytes
+    /// See ``AuthorizationSettings/matchesDollar``.
+    private(set) var mayMatchDollar = true
 
     package init(_ action: AccessAction, topic: Bytes, qos: UInt8 = 0, isRetained: Bool = false) {
         self.action = action
         self.topic = topic
         self.qos = qos
         self.isRetained = isRetained
+    }
+
+    func matchingDollar(_ mayMatch: Bool) -> AccessRequest {
+        var request = self
+        request.mayMatchDollar = mayMatch
+        return request
     }
 }
 

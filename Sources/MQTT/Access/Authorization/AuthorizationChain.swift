@@ -47,6 +47,7 @@ package final class AuthorizationChain: Sendable {
     }
 
     private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int, isCounted: Bool) -> Step {
+        let request = request.matchingDollar(settings.matchesDollar)
         for index in first..<max(first, links.count) {
             let (decision, source): (Bool?, AccessSource)
             switch links[index].instance {
@@ -80,7 +81,9 @@ package final class AuthorizationChain: Sendable {
             done(AccessDecision(isAllowed: false, source: .byDefault))
             return
         }
-        authorizer.authorize(client, question) { [self] opinion in
+        var asked = question
+        asked.mayMatchDollar = settings.matchesDollar
+        authorizer.authorize(client, asked) { [self] opinion in
             if isCounted { links[index].counts.count(opinion == .none ? nil : opinion == .allows) }
             switch opinion {
             case .allows: return done(AccessDecision(isAllowed: true, source: authorizer.source))
@@ -102,6 +105,7 @@ package struct AccessQuestion: Sendable {
     package var qos: UInt8
     package var isRetained: Bool
     package var topic: [UInt8]
+    fileprivate var mayMatchDollar = true
 
     package init(_ request: AccessRequest) {
         action = request.action
@@ -111,6 +115,8 @@ package struct AccessQuestion: Sendable {
     }
 
     package func withRequest<R>(_ body: (AccessRequest) -> R) -> R {
-        topic.withUnsafeBytes { body(AccessRequest(action, topic: $0, qos: qos, isRetained: isRetained)) }
+        topic.withUnsafeBytes {
+            body(AccessRequest(action, topic: $0, qos: qos, isRetained: isRetained).matchingDollar(mayMatchDollar))
+        }
     }
 }

@@ -9,6 +9,8 @@ package struct AuthorizationSettings: Sendable {
     package var isConfigured: Bool
     package var noMatch: NoMatch
     package var denyAction: DenyAction
+    /// False: no leading wildcard of a rule that allows covers `$…`, whatever its source says.
+    private(set) var matchesDollar: Bool
     package var caches: Bool
     /// Decisions cached per client.
     package var cacheSize: Int
@@ -26,6 +28,10 @@ package struct AuthorizationSettings: Sendable {
         denyAction = keys.declare(
             "deny_action", FieldType<DenyAction>.choice, default: .ignore,
             doc: "Whether a client is disconnected when an action is denied.")
+
+        matchesDollar = keys.declare(
+            "match_dollar", .bool, default: true, emqx: .absent,
+            doc: "With `false`, a leading `+` or `#` allows `$SYS/…` in no source, also not in one that the API adds.")
 
         keys.accept(IgnoredField("node_cache", because: "decisions are cached per connection"))
         keys.markAbsentInEMQX("node_cache")
@@ -72,7 +78,7 @@ package struct AuthorizationSettings: Sendable {
     func applying(_ changes: JSONValue, types: EntryTypes<SourceSettings>) throws(AccessFailure)
         -> AuthorizationSettings
     {
-        guard changes.members != nil, changes["sources"] == nil else {
+        guard changes.members != nil, changes["sources"] == nil, changes["match_dollar"] == nil else {
             throw AccessFailure("the settings must be an object with no_match, deny_action and cache")
         }
         var context = ReadContext(path: ["authorization"])
@@ -83,6 +89,7 @@ package struct AuthorizationSettings: Sendable {
             KeySection(values), isConfigured: isConfigured || changes["no_match"] != nil, types: types)
         if changes["no_match"] == nil { changed.noMatch = noMatch }
         changed.sources = sources
+        changed.matchesDollar = matchesDollar
         return changed
     }
 }

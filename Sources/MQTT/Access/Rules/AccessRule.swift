@@ -55,7 +55,7 @@ package struct AccessRule: Sendable {
         else { return false }
         if topics.isEmpty { return true }
         return permission == .allow
-            ? topics.contains { $0.covers(request.topic, for: client) }
+            ? topics.contains { $0.covers(request.topic, for: client, mayMatchDollar: request.mayMatchDollar) }
             : topics.contains { $0.overlaps(request.topic, for: client) }
     }
 }

@@ -64,8 +64,10 @@ package struct TopicPattern: Sendable, Equatable {
     }
 
     /// Whether every topic that the topic or filter stands for is the pattern's: what a rule that allows must say.
-    package func covers(_ filter: Bytes, for client: ClientAccess) -> Bool {
+    /// - Parameter mayMatchDollar: false overrides the pattern's own ``matchesDollar``.
+    package func covers(_ filter: Bytes, for client: ClientAccess, mayMatchDollar: Bool = true) -> Bool {
         if let exact { return exact.elementsEqual(filter) }
+        let matchesDollar = matchesDollar && mayMatchDollar
         var words = Words(filter)
         for (index, level) in levels.enumerated() {
             let word = words.next()
