@@ -106,6 +106,8 @@ def test_objects_of_files_are_read_only(sluice, faulty_receiver):
             error = api.expect(409, method, path, body)
             assert (error["code"], error["line"]) == ("MANAGED_BY_FILE", line)
             assert error["file"].endswith("hook.yaml") and f"hook.yaml:{line}" in error["message"]
+    connector = {"type": "http", "name": "hook", "url": "http://127.0.0.1:1"}
+    assert api.error("POST", "connectors", connector) == (400, "ALREADY_EXISTS")
     api.post("rules", {"id": "mine", "sql": SQL, "actions": ["http:hook"]}, 201)
 
 

@@ -40,7 +40,7 @@ struct APIRuleSet {
                 }
             throw ControlError(
                 .readOnly, "\(entry.document.label) is defined in \(origin), so it is read-only\nNext: \(next)",
-                details: ["file": .string(entry.owned.object.file), "line": .integer(Int(entry.owned.object.line))])
+                details: entry.place)
         }
         return documents[id]
     }
@@ -194,7 +194,7 @@ struct APIRuleSet {
         return ShortForm.naming(text.replacing(path) { "webhooks.\($0.1)" })
     }
 
-    private static func restricted(_ options: RuleFileLoader.LoadOptions) -> RuleFileLoader.LoadOptions {
+    static func restricted(_ options: RuleFileLoader.LoadOptions) -> RuleFileLoader.LoadOptions {
         var options = options
         options.isRestricted = true
         options.acceptsLiteralSecrets = true

@@ -141,12 +141,14 @@ struct ObjectEditor {
     }
 
     private func requireFreeName(for document: RuleObjectDocument) throws(ControlError) {
-        do throws(ControlError) {
-            guard try objects.editable(document.id) != nil else { return }
-            throw ControlError(.alreadyExists, "\(document.label) already exists")
-        } catch {
-            throw error.with(FieldProblem("ALREADY_EXISTS", "the name is taken", in: document, at: ["name"]))
+        guard exists(document.id) else { return }
+        let entry = objects.catalog.entries[document.id]
+        var error = ControlError(.alreadyExists, "\(document.label) already exists")
+        if let entry, let origin = entry.origin {
+            error.message += " in \(origin)"
+            error.details = entry.place
         }
+        throw error.with(FieldProblem("ALREADY_EXISTS", "the name is taken", in: document, at: ["name"]))
     }
 
     private func require(_ revision: String, of key: ObjectKey) throws(ControlError) {

@@ -1,3 +1,4 @@
+import JSONTree
 import Membership
 import Mesh
 import RuleFiles
@@ -10,6 +11,11 @@ struct RuleCatalog: Sendable {
 
         /// `file:line`; nil for an object that was made through the API.
         var origin: String? { owned.owner == RuleOwner.api ? nil : owned.object.origin }
+
+        /// For the details of an error.
+        var place: [String: JSONValue] {
+            ["file": .string(owned.object.file), "line": .integer(Int(owned.object.line))]
+        }
 
         /// Changes with the definition. The hash of an API object covers its secrets, so it is not shown.
         var revision: String { origin == nil ? "g\(owned.generation)" : metaHex(owned.object.hash) }
