@@ -68,13 +68,14 @@ final class AccessReplica: @unchecked Sendable {
         }
         let initial = access.initialData
         if initial.isExtended(access.users) || initial.isExtended(access.rules)
-            || !access.bans.isEmpty(now: Int64(node.runtime.unixSeconds))
+            || initial.isExtended(access.bans, now: Int64(node.runtime.unixSeconds))
         {
             return "users, access rules or bans"
         }
         if initial.isExtended(access.accounts) { return "administrators or API keys" }
         if !access.secretTable.secrets.isEmpty { return "secrets" }
-        return access.chainTable.isEmpty ? nil : "authenticators or authorization sources created through the API"
+        return initial.isExtended(access.chainTable)
+            ? "authenticators or authorization sources created through the API" : nil
     }
 
     private var digest: [UInt8] {

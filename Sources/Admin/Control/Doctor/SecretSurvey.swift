@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import Glibc
 import NodeConfig
@@ -24,7 +25,7 @@ struct SecretSurvey {
         paths = Self.inDataDirectory.map { configuration.node.dataDirectory + "/" + $0 }
         paths += trees.flatMap { Self.referencedFiles(in: $0, key: "") }
         paths += Self.files(in: configuration.node.cookie?.reference ?? "")
-        paths += userFiles + [configuration.api.keyFile, written?.at("seed", "users")?.text].compactMap { $0 }
+        paths += userFiles + [configuration.api.keyFile].compactMap { $0 } + configuration.access.seed.secret
     }
 
     /// Those that any user can reach and open, by path.

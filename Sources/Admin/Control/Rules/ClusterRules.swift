@@ -281,18 +281,21 @@ final class ClusterRules: RuleSource {
         let path = LocalRuleStore.path(in: options.sinks.dataDirectory)
         guard cluster.members.count > 1 || cluster.featureLevel >= ClusterFeatures.managementAPI else { return }
         current.withLock { $0.standalone = nil }
+        // A seed is meant only for a new cluster.
+        let isSeed = local.rules.by == RuleCommit.seedAuthor
         do {
             for (owner, bundle) in local.rules.bundles where cluster.rules.bundles[owner] != bundle {
                 guard cluster.members.count == 1, cluster.rules.bundles[owner] == nil else {
+                    if isSeed { continue }
                     throw ControlError(.conflict, "the cluster has other members or applied rules of its own")
                 }
                 let objects = bundle.objects.filter { local.rules.objects[$0.id]?.owner == owner }
                 _ = try meta.commit(
                     RuleCommit(
                         owner: owner, files: local.files(of: owner), objects: objects, expected: nil, takesOver: true,
-                        by: options.nodeName))
+                        by: isSeed ? RuleCommit.seedAuthor : options.nodeName))
             }
-            guard rename(path, path + ".imported") == 0 else {
+            guard rename(path, LocalRuleStore.importedPath(in: options.sinks.dataDirectory)) == 0 else {
                 throw ControlError(.failed, String(cString: strerror(errno)))
             }
             try WholeFile.syncFolder(of: path)

@@ -27,6 +27,8 @@ package final class RuleDeployment: Sendable {
         package var directoryAge = DataDirectoryAge()
         /// Without it, `${secret:…}` is a placeholder.
         var secrets: SecretTable?
+        /// The file of `seed.rules`; nil on a replicant, which founds no cluster.
+        var seed: String?
 
         package init(
             paths: [String], requiresPaths: Bool, testsOnLoad: RuleFileSettings.TestsOnLoad, nodeName: String,
@@ -46,6 +48,7 @@ package final class RuleDeployment: Sendable {
                 dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path)
             readsFiles = configuration.rules.source == .files
             requiresValid = configuration.rules.requiresValid
+            seed = configuration.node.role == .core ? configuration.access.seed.rules : nil
             sinks.deadLetters = configuration.rules.deadLetters
             sinks.storesRows = configuration.durability != .none
         }
@@ -77,6 +80,7 @@ package final class RuleDeployment: Sendable {
         let local = try LocalRuleStore.open(in: options.sinks.dataDirectory, files: node.files)
         follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName, runtime: node.runtime) { 0 }
         installer = RuleInstaller(node: node, options: options, environment: environment, logger: logger)
+        if let seed = options.seed { try RuleSeed(path: seed, compiler: installer.compiler).plant(in: local) }
         status = RuleLoadStatus(alarms: node.alarms)
         let record = RuleFileRecord(options, files: node.files, logger: logger)
         let lastValid = LastValidRules(in: options.sinks.dataDirectory, files: node.files, logger: logger)

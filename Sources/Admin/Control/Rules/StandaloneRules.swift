@@ -176,6 +176,9 @@ final class StandaloneRules: RuleSource {
 extension LocalRuleStore {
     static func path(in dataDirectory: String) -> String { dataDirectory + "/" + fileName }
 
+    /// Where the file is moved once a cluster has taken its place.
+    static func importedPath(in dataDirectory: String) -> String { path(in: dataDirectory) + ".imported" }
+
     static func open(in dataDirectory: String, files: any FileOperations) throws(ControlError) -> LocalRuleStore {
         let path = path(in: dataDirectory)
         do {

@@ -4,6 +4,9 @@ import Synchronization
 
 /// One owner's complete rule files, to be committed in place of its previous ones.
 package struct RuleCommit: Sendable {
+    /// The ``by`` of the objects that come from the configuration's `seed.rules`.
+    package static let seedAuthor = "seed.rules"
+
     package var owner: String
     package var files: [RuleFileContent]
     package var objects: [RuleObject]

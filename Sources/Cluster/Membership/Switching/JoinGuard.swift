@@ -64,8 +64,11 @@ final class JoinGuard: Sendable {
         let state = context.store.state
         let isCopy = Self.origin(of: state).map { cluster == nil || $0 == cluster } ?? false
         var held: [String] = []
-        // Rules from files are still in those files.
-        if !isCopy, state.rules.objects.values.contains(where: { !RuleOwner.isNode($0.owner) }) {
+        // Rules from files are still in those files, and so are those of a seed.
+        let seeded = (state.history + [state.rules]).first { $0.by == RuleCommit.seedAuthor }?.number
+        if !isCopy,
+            state.rules.objects.values.contains(where: { !RuleOwner.isNode($0.owner) && $0.generation != seeded })
+        {
             held.append("rules that were applied by a command")
         }
         if !isCopy, state.settings?.isEmpty == false { held.append("settings") }

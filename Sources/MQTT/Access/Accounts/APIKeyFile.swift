@@ -5,6 +5,7 @@ package enum APIKeyFile {
         package let account: Account
         /// `file:line`.
         package let origin: String
+        package let line: Int
     }
 
     package static let maxBytes = 1 << 20
@@ -36,7 +37,7 @@ package enum APIKeyFile {
             let (account, _) = Account.apiKey(
                 "from_bootstrap_file_\(parts[0])", credentials: (parts[0], parts[1]), role: role, description: origin,
                 now: now)
-            keys.append(Key(account: account, origin: origin))
+            keys.append(Key(account: account, origin: origin, line: index + 1))
         }
         return keys
     }

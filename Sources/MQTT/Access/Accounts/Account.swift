@@ -70,6 +70,18 @@ package struct Account: Codable, Sendable, Equatable {
         return (account, secret)
     }
 
+    /// An account of another broker, whose secret is known only by its hash.
+    /// - Parameter key: nil for a user.
+    package static func imported(
+        _ name: String, key: String?, hash: PasswordHash, role: Role, description: String, createdAt: Int64
+    ) -> Account {
+        var account = Account(
+            kind: key == nil ? .user : .apiKey, name: name, role: role, description: description, createdAt: createdAt,
+            key: key, secretHash: hash.text)
+        if key == nil { account.endTokens() }
+        return account
+    }
+
     /// Takes tens of milliseconds.
     package static func hash(password: String) throws(AccessFailure) -> PasswordHash {
         guard password.count >= 8, password.utf8.count <= 1024 else {

@@ -14,6 +14,7 @@ package final class AccountTable: AccessTable {
     private typealias Accounts = [[UInt8]: Account]
 
     package static let maxAccounts = 1000
+    static let fileName = "accounts.json"
 
     private let path: String?
     private let accounts: Mutex<Accounts>
@@ -46,6 +47,9 @@ package final class AccountTable: AccessTable {
     }
 
     package func find(apiKey: String) -> Account? { accounts.withLock { $0 }.values.first { $0.key == apiKey } }
+
+    /// The content of the file.
+    package var exported: [UInt8] { Self.file(accounts.withLock { $0 }) }
 
     /// By name.
     package func list(_ kind: Account.Kind) -> [Account] {
@@ -139,9 +143,11 @@ package final class AccountTable: AccessTable {
     }
 
     private func write(_ accounts: Accounts) throws(AccessFailure) {
-        guard let path else { return }
-        let sorted = accounts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)
-        try SecretFile.replace(path, with: Self.encoded(sorted))
+        if let path { try SecretFile.replace(path, with: Self.file(accounts)) }
+    }
+
+    private static func file(_ accounts: Accounts) -> [UInt8] {
+        encoded(accounts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value))
     }
 
     private static func encoded(_ value: some Encodable) -> [UInt8] {

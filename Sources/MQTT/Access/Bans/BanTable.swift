@@ -94,6 +94,7 @@ package final class BanTable: AccessTable {
     private let state: Mutex<State>
     private let outcomes = Mutex(Outcomes())
     package static let maximumBans = 100_000
+    static let fileName = "banned.json"
 
     package init(path: String?, files: TableFiles = .system) throws(AccessFailure) {
         self.path = path
@@ -236,10 +237,11 @@ package final class BanTable: AccessTable {
             .sorted { ($0.kind.rawValue, $0.who) < ($1.kind.rawValue, $1.who) }
     }
 
-    /// Whether nobody is banned, but by the node itself.
-    package func isEmpty(now: Int64) -> Bool {
-        state.withLock { state in
-            state.bans.allSatisfy { state.own.contains($0.key) || ($0.value.until ?? .max) <= now }
+    /// Whether nobody is banned, but by the node itself or by the other table too.
+    func isEmpty(now: Int64, apartFrom other: BanTable?) -> Bool {
+        let others = other?.state.withLock { $0.bans } ?? [:]
+        return state.withLock { state in
+            state.bans.allSatisfy { state.own.contains($0.key) || others[$0.key] != nil || !Self.holds($0.value, now) }
         }
     }
 
@@ -266,9 +268,19 @@ package final class BanTable: AccessTable {
 
     private func write(_ state: State) throws(AccessFailure) {
         guard let path else { return }
-        let list = state.bans.filter { !state.own.contains($0.key) }.values
-            .sorted { ($0.kind.rawValue, $0.who) < ($1.kind.rawValue, $1.who) }.map(Self.item)
-        try files.replace(path, JSONValue.object(["banned": .array(list)]).encoded(pretty: true))
+        try files.replace(path, Self.file(state.bans.filter { !state.own.contains($0.key) }.map(\.value)))
+    }
+
+    /// The content of a file with these bans.
+    package static func file(_ bans: [Ban]) -> [UInt8] {
+        let list = bans.sorted { ($0.kind.rawValue, $0.who) < ($1.kind.rawValue, $1.who) }.map(item)
+        return JSONValue.object(["banned": .array(list)]).encoded(pretty: true)
+    }
+
+    /// - Throws: if a table would refuse the ban's name, pattern or address.
+    package static func check(_ ban: Ban) throws(AccessFailure) {
+        var state = State()
+        try add(ban, to: &state)
     }
 
     // MARK: AccessTable

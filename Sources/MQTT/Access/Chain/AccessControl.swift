@@ -38,8 +38,8 @@ package final class AccessControl: Sendable {
         initialData = try InitialData(settings, administrator: administrator, dataDirectory: dataDirectory)
         users = try UserStore(path: path(UserStore.fileName))
         rules = try BuiltInRules(path: path(BuiltInRules.fileName))
-        self.bans = if let bans { bans } else { try BanTable(path: path("banned.json")) }
-        accounts = try AccountTable(path: path("accounts.json"))
+        self.bans = if let bans { bans } else { try BanTable(path: path(BanTable.fileName)) }
+        accounts = try AccountTable(path: path(AccountTable.fileName))
         chainTable = try ChainTable(path: path(ChainTable.fileName))
         secretTable = try SecretTable(path: path(SecretTable.fileName))
         flapping =

@@ -10,8 +10,7 @@ package struct AccessSettings: Sendable {
     package var listeners: [ListenerAccess] = []
     package var names = ClientNames()
     package var flapping: FlappingSettings
-    /// Paths of files in the format of the data directory.
-    let seed: (users: String?, rules: String?)
+    package let seed: SeedFiles
 
     /// The types of the entries, also of those that the API adds.
     package let catalogue: AccessCatalogue
@@ -51,12 +50,9 @@ package struct AccessSettings: Sendable {
             root.group("authorization", doc: "Publish and subscribe permissions. [EMQX authorization]"),
             isConfigured: root.isSet("authorization"), types: catalogue.sources)
         flapping = FlappingSettings(root.group("flapping_detect", doc: "Bans clients that disconnect too often."))
-        let files = root.group(
-            "seed", doc: "Initial data for a new data directory. Later changes to these files have no effect.")
-        seed = (
-            files.declare("users", .nonEmptyString, emqx: .absent, doc: "A `users.json` with the built-in users."),
-            files.declare("acl", .nonEmptyString, emqx: .absent, doc: "An `acl.json` with the built-in access rules.")
-        )
+        seed = SeedFiles(
+            root.group(
+                "seed", doc: "Initial data for a new data directory. Later changes to these files have no effect."))
     }
 }
 

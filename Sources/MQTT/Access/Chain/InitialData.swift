@@ -10,6 +10,9 @@ package struct InitialData: Sendable {
     private var userNames: Set<[UInt8]> = []
     private var seededUsers: Set<[UInt8]> = []
     private var ruleSubjects: Set<BuiltInRules.Subject> = []
+    private var accounts: AccountTable?
+    private var bans: BanTable?
+    private var chains = ChainDefinitions()
 
     /// Copies the seed files that the data directory lacks.
     init(_ settings: AccessSettings, administrator: Account?, dataDirectory: String?) throws(AccessFailure) {
@@ -24,22 +27,31 @@ package struct InitialData: Sendable {
             }
         }
         userNames = Set(users.map(\.id.bytes))
-        let usersFile = dataDirectory.map { $0 + "/" + UserStore.fileName }
-        if let path = settings.seed.users, let bytes = try Self.read(seed: path, of: usersFile) {
-            do throws(AccessFailure) {
-                guard JSONValue(bytes)?["users"] != nil else {
-                    throw AccessFailure("it is not the output of sluice ctl users export")
-                }
-                seededUsers = Set(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
-                userNames.formUnion(seededUsers)
-            } catch { throw AccessFailure("seed.users \(path): \(error)") }
-            try Self.copy(bytes, to: usersFile)
+        let seed = settings.seed
+        seededUsers =
+            try Self.plant(seed.users, as: UserStore.fileName, in: dataDirectory) { path, bytes throws(AccessFailure) in
+                do throws(AccessFailure) {
+                    guard JSONValue(bytes)?["users"] != nil else {
+                        throw AccessFailure("it is not the output of sluice ctl users export")
+                    }
+                    return Set(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
+                } catch { throw AccessFailure("seed.users \(path): \(error)") }
+            } ?? []
+        userNames.formUnion(seededUsers)
+        let rules = try Self.plant(seed.accessRules, as: BuiltInRules.fileName, in: dataDirectory) {
+            path, _ throws(AccessFailure) in try BuiltInRules(path: path)
         }
-        let rulesFile = dataDirectory.map { $0 + "/" + BuiltInRules.fileName }
-        if let path = settings.seed.rules, let bytes = try Self.read(seed: path, of: rulesFile) {
-            ruleSubjects = Set(try BuiltInRules(path: path).list.map(\.subject))
-            try Self.copy(bytes, to: rulesFile)
+        ruleSubjects = Set(rules?.list.map(\.subject) ?? [])
+        accounts = try Self.plant(seed.accounts, as: AccountTable.fileName, in: dataDirectory) {
+            path, _ throws(AccessFailure) in try AccountTable(path: path)
         }
+        bans = try Self.plant(seed.bans, as: BanTable.fileName, in: dataDirectory) {
+            path, _ throws(AccessFailure) in try BanTable(path: path)
+        }
+        let chains = try Self.plant(seed.chains, as: ChainTable.fileName, in: dataDirectory) {
+            path, _ throws(AccessFailure) in try ChainTable(path: path)
+        }
+        if let chains { self.chains = chains.definitions }
     }
 
     /// Nil if there is nothing to add.
@@ -50,30 +62,42 @@ package struct InitialData: Sendable {
         return .addFirstAdministrator(administrator)
     }
 
-    /// Whether the table has an entry that does not come from the configuration, like the next two.
+    /// Whether the table has an entry that does not come from the configuration, like the next ones.
     package func isExtended(_ table: UserStore) -> Bool { table.list.contains { !userNames.contains($0.id.bytes) } }
     package func isExtended(_ table: BuiltInRules) -> Bool {
         table.list.contains { !ruleSubjects.contains($0.subject) }
     }
 
     package func isExtended(_ table: AccountTable) -> Bool {
-        !table.list(.apiKey).isEmpty || table.list(.user).contains { $0.name != administrator?.name }
+        (table.list(.apiKey) + table.list(.user).filter { $0.name != administrator?.name }).contains {
+            accounts?.find($0.kind, $0.name) == nil
+        }
     }
+
+    package func isExtended(_ table: BanTable, now: Int64) -> Bool { !table.isEmpty(now: now, apartFrom: bans) }
+    package func isExtended(_ table: ChainTable) -> Bool { !table.isEmpty && table.definitions != chains }
 
     /// How many names of the seed files the tables have.
     package func seededCount(_ users: UserStore, _ rules: BuiltInRules) -> Int {
         users.list.count { seededUsers.contains($0.id.bytes) } + rules.list.count { ruleSubjects.contains($0.subject) }
     }
 
-    /// - Returns: nil if the file has been removed after it filled the table.
-    private static func read(seed path: String, of table: String?) throws(AccessFailure) -> [UInt8]? {
-        if let bytes = try SecretFile.read(path) { return bytes }
-        guard let table, try SecretFile.read(table) != nil else { throw AccessFailure("seed: \(path) does not exist") }
-        return nil
-    }
-
-    private static func copy(_ bytes: [UInt8], to path: String?) throws(AccessFailure) {
-        guard let path, try SecretFile.read(path) == nil else { return }
-        try SecretFile.replace(path, with: bytes)
+    /// Checks a seed file, and copies it unless the data directory has that table.
+    /// - Returns: what `read` makes of it; nil without a seed, or if it has been removed after it filled the table.
+    private static func plant<Content>(
+        _ seed: String?, as name: String, in dataDirectory: String?,
+        read: (_ path: String, _ bytes: [UInt8]) throws(AccessFailure) -> Content
+    ) throws(AccessFailure) -> Content? {
+        guard let seed else { return nil }
+        let table = dataDirectory.map { "\($0)/\(name)" }
+        var isFilled = false
+        if let table { isFilled = try SecretFile.read(table) != nil }
+        guard let bytes = try SecretFile.read(seed) else {
+            guard isFilled else { throw AccessFailure("seed: \(seed) does not exist") }
+            return nil
+        }
+        let content = try read(seed, bytes)
+        if let table, !isFilled { try SecretFile.replace(table, with: bytes) }
+        return content
     }
 }

@@ -18,8 +18,12 @@ package struct StoredAccessControl {
         let path = dataDirectory + "/" + ChainTable.fileName
         if let bytes = readFile(path) {
             definitions = ChainDefinitions(JSONValue(bytes))
+        } else if access(path, R_OK) != 0, errno == EACCES {
+            definitions = nil
+        } else if let seed = settings.seed.chains {
+            definitions = ChainDefinitions(readFile(seed).flatMap { JSONValue($0) })
         } else {
-            definitions = access(path, R_OK) != 0 && errno == EACCES ? nil : ChainDefinitions()
+            definitions = ChainDefinitions()
         }
     }
 
@@ -54,7 +58,7 @@ package struct StoredAccessControl {
     }
 
     private var builtInRules: BuiltInRules? {
-        let paths = [dataDirectory + "/" + BuiltInRules.fileName, settings.seed.rules].compactMap { $0 }
+        let paths = [dataDirectory + "/" + BuiltInRules.fileName, settings.seed.accessRules].compactMap { $0 }
         return paths.lazy.compactMap { path in readFile(path).map { (path, $0) } }.first.flatMap { path, bytes in
             try? BuiltInRules(path: nil, content: (path, bytes))
         }
