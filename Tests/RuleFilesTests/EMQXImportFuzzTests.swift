@@ -105,7 +105,7 @@ struct `Fuzz of the EMQX importer` {
         let row = [0, 0, 0, UInt8(term.count)] + "bWLA".utf8 + term
         let table = [1, 2, 3, 4, 99, 88, 77, 11] + row + row
         let expected = ErlangTerm.tuple([
-            .atom("a"), .string("hi"), .atom("-2"), .atom("bignum"), .string("A"),
+            .atom("a"), .string("hi"), .atom("-2"), .atom("513"), .string("A"),
             .list([.tuple([.atom("1"), .list([])])]), .list([.atom("b")]),
         ])
         #expect(try terms(of: table) == [expected, expected])

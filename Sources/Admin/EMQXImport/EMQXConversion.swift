@@ -18,10 +18,16 @@ package struct EMQXConversion {
     ) throws {
         let builder = ReportBuilder()
         let input = try EMQXInput(inputs, options: options, environment: environment, report: builder)
-        let context = ImportContext(input, folder: folder, report: builder)
+        let context = ImportContext(input, folder: folder, isEditable: options.isEditable, report: builder)
         let ruleFiles = try RuleSetConverter(context).convert()
         let configuration = try ConfigurationConverter(context, allowsAnonymous: options.allowsAnonymous).convert()
+        if !options.isEditable { APIObject.adviseOption(context) }
         ValidationConverter.addNotice(context)
+        if !context.seeds.isBlank, FileKind(of: folder + "/data") == .folder {
+            builder.report.notices.append(
+                "\(folder)/data is from an earlier run, and takes no seed file for a table that it has. To start with all of them, move it away."
+            )
+        }
         input.unread.report(to: builder)
         guard context.usesInput || input.ports != nil else {
             let reason = builder.report.items.first { $0.status.isLeftOut }

@@ -6,6 +6,8 @@ package struct ImportOptions {
     package var version: EMQXVersion?
     /// Whether the parts that the import cannot read hold no settings.
     package var isComplete = false
+    /// Whether rules, authenticators and the like become objects of the API, instead of files.
+    package var isEditable = false
 
     package init() {}
 }

@@ -48,9 +48,17 @@ package struct DiskLog {
         case 98: return .atom("\(Int32(truncatingIfNeeded: try integer(bytes: 4)))")
         case 70: return .atom("\(Double(bitPattern: try take(8).reduce(0) { $0 << 8 | UInt64($1) }))")
         case 110:
-            // Times and cookies, which nobody reads.
-            _ = try take(integer(bytes: 1) + 1)
-            return .atom("bignum")
+            let count = try integer(bytes: 1)
+            let sign = try integer(bytes: 1) == 0 ? 1 : -1
+            let digits = try take(count)
+            // No time in seconds is that large, so it is capped.
+            return .atom("\(sign * (count < 8 ? digits.reversed().reduce(0) { $0 << 8 | Int($1) } : .max))")
+        case 90:
+            // Since OTP 28, a ban's compiled pattern has a reference.
+            let words = try integer(bytes: 2)
+            _ = try term(depth: depth + 1)
+            _ = try take(4 + 4 * words)
+            return .atom("reference")
         case 100, 118: return .atom(String(decoding: try take(integer(bytes: 2)), as: UTF8.self))
         case 115, 119: return .atom(String(decoding: try take(integer(bytes: 1)), as: UTF8.self))
         case 107: return .string(String(String.UnicodeScalarView(try take(integer(bytes: 2)).map(Unicode.Scalar.init))))

@@ -34,6 +34,8 @@ struct Import: ParsableCommand {
         @Flag(
             help: "Declare that the volumes, images and scripts that the import cannot read have no further settings.")
         var complete = false
+        @Flag(help: "Keep rules, actions, authenticators and the like editable in the dashboard and the API.")
+        var editable = false
         @Flag(help: "Overwrite existing files.") var force = false
         @Flag(help: "Print the report as JSON.") var json = false
 
@@ -61,6 +63,7 @@ struct Import: ParsableCommand {
             options.allowsAnonymous = allowAnonymous
             options.version = emqxVersion.flatMap { EMQXVersion($0) }
             options.isComplete = complete
+            options.isEditable = editable
             let result = try EMQXConversion(
                 files.map { try InputFile(reading: $0) }, into: folder.path, options: options)
             guard !strict || result.report.leftOutCount == 0 else {
@@ -75,6 +78,7 @@ struct Import: ParsableCommand {
             let count = result.files.count
             let config = "\(out)\(out.hasSuffix("/") ? "" : "/")sluice.yaml"
             print("Wrote \(count) file\(count == 1 ? "" : "s"). Next: sluice start --config \(config)")
+            print("For a service or a cluster: sluice init --import \(out)")
         }
 
         private static func json(_ report: ImportReport, written: [String], others: [String]) -> String {

@@ -110,10 +110,9 @@ def test_an_export_brings_its_users_and_rules_once(imported, sluice, client):
         "mnesia/emqx_authn_mnesia": table("emqx_authn_mnesia", *users),
         "mnesia/emqx_acl": table("emqx_acl", *rules),
         "mnesia/emqx_psk": table("emqx_psk"),
-        "mnesia/emqx_banned": table("emqx_banned", (("clientid", b"x"),)),
     }
     result = imported({"export.tar.gz": archive(members)})
-    assert sorted(result.left_out) == ["export.tar.gz: mnesia/emqx_banned", "mnesia/emqx_authn_mnesia, other users"]
+    assert result.left_out == ["mnesia/emqx_authn_mnesia, other users"]
     node = result.start(sluice, free_port())
     zhang = client(node, "c", version=5, username="张三", password="pw")
     assert suback(zhang, "own/c", "news/#", "news/1", "$SYS/#") == [0, 0, NOT_AUTHORIZED, NOT_AUTHORIZED]

@@ -160,7 +160,7 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
             "export.tar.gz": archive(
                 {
                     "META.hocon": 'version = "5.8.9"',
-                    "mnesia/emqx_banned": "x",
+                    "mnesia/emqx_retainer_message": "x",
                     "cluster.hocon": listener(port)
                     + f'''
         listeners.ssl.default {{bind = "127.0.0.1:{secure}"
@@ -176,7 +176,7 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
             )
         }
     )
-    assert "banned add" in result.notes("export.tar.gz: mnesia/emqx_banned")
+    assert "Publish retained" in result.notes("export.tar.gz: mnesia/emqx_retainer_message")
     assert [result.status(f"authorization.sources.1.rules.{number}") for number in (1, 2)] == ["changed", "left_out"]
     assert "PRIVATE KEY" in result.read("secrets/listeners-ssl-default-keyfile.pem")
     assert str(secure) in result.start(sluice, port).output

@@ -1,12 +1,10 @@
 """`sluice import emqx` does not take what it cannot read for absent: it denies, and `--strict` fails."""
 
-import hashlib
-
 import pytest
 
 from support.access import connack, suback
 from support.broker import clean_environment, free_port, run_sluice
-from support.importing import BUILT_IN, Imported, archive, compose, table
+from support.importing import BUILT_IN, Imported, archive, compose, salted, table
 
 DENIED = 0x87
 OPEN = "ports: ['1883:1883'], environment: {EMQX_LISTENERS__TCP__DEFAULT__BIND: 1883}"
@@ -46,7 +44,7 @@ def test_an_export_or_a_flag_says_what_the_volume_has(imported):
     text = imported({**files, "export.tar.gz": archive({"cluster.hocon": BUILT_IN})}, "--strict", "--force").read()
     assert "password_based" in text and "x-pinned" not in text and "no_match: allow" in text
     text = imported(files, "--allow-anonymous", "--force").read()
-    assert "allow_anonymous: true" in text and "no_match: deny" in text
+    assert "allow_anonymous" not in text and "no_match: deny" in text
 
 
 def test_the_flag_does_not_hide_a_file_that_is_there(imported):
@@ -61,20 +59,21 @@ def test_an_export_names_its_version(imported):
 
 
 @pytest.mark.parametrize(
-    ("password", "role", "status"),
+    ("password", "role", "gained"),
     [
-        (b"first-day-1", b"administrator", 200),
-        (b"changed-since", b"administrator", 401),
-        (b"first-day-1", b"viewer", 401),
+        ("first-day-1", b"administrator", "administrator"),
+        ("changed-since", b"administrator", None),
+        ("first-day-1", b"viewer", "viewer"),
     ],
 )
-def test_the_default_password_logs_in_only_while_the_export_has_it(imported, sluice, password, role, status):
-    row = (b"admin", b"5e1f" + hashlib.sha256(b"5e1f" + password).digest(), b"", role, [])
+def test_the_default_password_logs_in_only_while_the_export_has_it(imported, sluice, password, role, gained):
+    row = (b"admin", salted(password), b"", role, [])
     export = archive({"cluster.hocon": BUILT_IN, "mnesia/emqx_admin": table("emqx_admin", row)})
     result = imported({"emqx.conf": "dashboard.default_password = first-day-1", "export.tar.gz": export})
-    assert (not result.left_out) == (status == 200)
+    assert not result.left_out
     node = result.start(sluice, free_port())
-    assert node.api.request("POST", "login", {"username": "admin", "password": "first-day-1"}).status == status
+    reply = node.api.request("POST", "login", {"username": "admin", "password": "first-day-1"})
+    assert reply.value.get("role") == gained
     env = clean_environment(EMQX_DASHBOARD__DEFAULT_PASSWORD="first-day-1")
     shown = run_sluice("config", "show", "--config", str(node.config), check=False, env=env)
-    assert (shown.returncode == 0) == (status == 200)
+    assert (shown.returncode == 0) == (gained == "administrator")

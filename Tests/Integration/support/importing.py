@@ -1,5 +1,6 @@
 """Runs `sluice import emqx`, and writes EMQX's data exports."""
 
+import hashlib
 import io
 import json
 import struct
@@ -84,11 +85,15 @@ def archive(members):
 
 
 def erlang(value):
-    """The external format of a term. A str is an atom, and bytes are a binary."""
+    """The external format of a term. A str is an atom, bytes are a binary, and a dict is a map."""
     if isinstance(value, str):
         return bytes([119, len(value)]) + value.encode()
     if isinstance(value, int):
-        return bytes([97, value])
+        if value >= 2**31:
+            return bytes([110, 5, 0]) + value.to_bytes(5, "little")
+        return bytes([97, value]) if value < 256 else struct.pack(">Bi", 98, value)
+    if isinstance(value, dict):
+        return struct.pack(">BI", 116, len(value)) + b"".join(erlang(part) for pair in value.items() for part in pair)
     if isinstance(value, bytes):
         return struct.pack(">BI", 109, len(value)) + value
     if value and isinstance(value, list) and all(isinstance(item, int) for item in value):
@@ -99,9 +104,20 @@ def erlang(value):
     return (struct.pack(">BI", 108, len(value)) if value else b"") + items + b"j"
 
 
-def table(name, *rows):
+def salted(secret):
+    """The hash of a dashboard user's password or an API key's secret."""
+    return b"5e1f" + hashlib.sha256(b"5e1f" + secret.encode()).digest()
+
+
+def api_key(name, enable="true", extra=b"", expires="infinity", hashed=None):
+    """A row of `emqx_app`. Its key is the name, and its secret `s3cret`."""
+    return (name.encode(), name.encode(), hashed or salted("s3cret"), enable, extra, expires, 1_700_000_000)
+
+
+def table(name, *rows, node="emqx@127.0.0.1"):
     """A Mnesia table's backup."""
-    terms = [("log_header", "backup_log"), ("schema", name, []), *((name, *row) for row in rows)]
+    header = ("log_header", "backup_log", b"1.2", b"4.23", node, (1, 2, 3))
+    terms = [header, ("schema", name, []), *((name, *row) for row in rows)]
     return b"\1\2\3\4cXM\x0b" + b"".join(
         struct.pack(">I", len(data) + 1) + b"bWLA\x83" + data for data in map(erlang, terms)
     )

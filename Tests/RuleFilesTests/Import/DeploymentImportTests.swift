@@ -99,6 +99,28 @@ struct `Import of Compose and variable files` {
     }
 }
 
+struct `Import of the node's name` {
+    /// The files, the name, and whether it is a guess.
+    private static let names: [(Deployment, String, Bool)] = [
+        (Deployment(files: ["emqx.conf": builtInUsers]), "emqx@127.0.0.1", false),
+        (Deployment(files: ["emqx.conf": #"node.name = "hub@10.0.0.1""#]), "hub@10.0.0.1", false),
+        (Deployment(files: ["emqx.conf": "node.name = hub"]), "hub@127.0.0.1", true),
+        (Deployment(service: "hostname: mq.example, environment: {EMQX_NODE_NAME: hub}"), "hub@mq", false),
+        (Deployment(service: "environment: {EMQX_NAME: hub, EMQX_HOST: mq.example}"), "hub@mq.example", false),
+        (Deployment(service: "networks: {a: {ipv4_address: 10.0.0.9}}"), "emqx@10.0.0.9", false),
+        (Deployment(service: "environment: {EMQX_NAME: hub}"), "hub@127.0.0.1", true),
+    ]
+
+    @Test(arguments: names)
+    func `the name is EMQX's, or the report says that it may differ`(
+        deployment: Deployment, name: String, isGuess: Bool
+    ) throws {
+        let result = try deployment.imported()
+        #expect(result.settings?.at("node", "name")?.text == name)
+        #expect(result.report.text.contains("$SYS topics") == isGuess)
+    }
+}
+
 struct `Import of listeners` {
     @Test(arguments: [(builtInUsers, false, "0.0.0.0"), ("", false, "127.0.0.1"), ("", true, "0.0.0.0")])
     func `default listeners open only with authentication or the flag`(text: String, flag: Bool, host: String) throws {
@@ -115,6 +137,28 @@ struct `Import of listeners` {
         #expect(result.binds.starts(with: ["127.0.0.1:1883", "0.0.0.0:8083"]))
         let addresses: [Substring?] = result.report.notices.map { $0.firstMatch(of: /: (.{12})/)?.1 }
         #expect(addresses == ["127.0.0.1:18", "0.0.0.0:8083"])
+    }
+
+    @Test(arguments: [
+        "tcp.default.proxy_protocol_timeout = 8", "tcp.default {proxy_protocol = true, proxy_protocol_timeout = 8}",
+        "ssl.default.bind = 8883",
+        #"ssl.a.ssl_options {certfile = "etc/certs/cert.pem", keyfile = "/opt/emqx/etc/certs/key.pem"}"#,
+    ])
+    func `a setting that loses nothing passes --strict`(text: String) throws {
+        #expect(try Deployment(files: ["emqx.conf": "\(builtInUsers)listeners.\(text)"]).imported().passesStrict)
+    }
+
+    @Test func `a certificate in an unread mount is not the example`() throws {
+        let service = "volumes: ['certs:/opt/emqx/etc/certs']"
+        let result = try Deployment(service: service, files: ["emqx.conf": "listeners.ssl.default.bind = 8883"])
+            .imported()
+        #expect(result.leftOut.contains("listeners.ssl.default"))
+    }
+
+    @Test func `an unsupported name from certificates disables only listeners that can see one`() throws {
+        let text = "mqtt.peer_cert_as_username = pem, listeners.tcp.proxied {bind = 1884, proxy_protocol = true}"
+        let result = try Deployment(files: ["emqx.conf": builtInUsers + text]).imported()
+        #expect(result.leftOut == ["mqtt.peer_cert_as_username", "listeners.tcp.proxied"])
     }
 
     private static let ports: [(String, String)] = [

@@ -27,10 +27,12 @@ struct APIConverter {
     ///   - defaults: what became of the default MQTT listeners. The API always needs credentials, so a configured
     ///     password opens it too.
     ///   - taken: the addresses of the MQTT listeners.
-    func convert(defaults: ListenerConverter.Defaults, taken: [BindAddress]) -> Setting {
+    func convert(defaults: ListenerConverter.Defaults, taken: [BindAddress]) throws -> Setting {
         let definesListener = context.source["dashboard"]?["listeners"]?["http"]?.isBlank == false
-        let keys = apiKeys()
-        let administrator = FirstAdministrator(context: context)
+        let accounts = try AccountConverter(context)
+        let keyFile = apiKeys(restrictedBy: accounts)
+        let hasAccounts = try accounts.addSeed(without: keyFile?.keys ?? [])
+        let administrator = FirstAdministrator(context: context, users: accounts.users)
         var isPasswordWithheld = false
         var dashboard =
             SectionConverter(context).section("dashboard", Self.policy) { dashboard, draft in
@@ -38,13 +40,12 @@ struct APIConverter {
                 isPasswordWithheld = administrator.prepare(&dashboard, draft)
             }.value ?? .map()
         if isPasswordWithheld { dashboard[ImportPin.key] = .text("default_password") }
-        administrator.reportOthers(isImported: dashboard["default_password"] != nil)
         if !definesListener, defaults != .unknown {
-            let hasCredentials = dashboard["default_password"] != nil || keys != nil
+            let hasCredentials = dashboard["default_password"] != nil || keyFile != nil || hasAccounts
             let isOpen = (defaults == .open || hasCredentials) && !context.input.isHardened
             addDefaultListener(BindAddress(host: isOpen ? "0.0.0.0" : "127.0.0.1", port: 18083), to: &dashboard, taken)
         }
-        return .map(["dashboard": dashboard.unlessBlank, "api_key": keys])
+        return .map(["dashboard": dashboard.unlessBlank, "api_key": keyFile?.setting])
     }
 
     private func addDefaultListener(_ address: BindAddress, to dashboard: inout Setting, _ taken: [BindAddress]) {
@@ -58,7 +59,7 @@ struct APIConverter {
             "dashboard.listeners.http", .changed, "EMQX opens it by default. It listens on \(address).", at: nil)
     }
 
-    private func apiKeys() -> Setting? {
+    private func apiKeys(restrictedBy accounts: AccountConverter) -> (setting: Setting, keys: [Account])? {
         let older = olderKeyFile()
         guard let written = context.source.take("api_key")?["bootstrap_file"]?.unlessBlank ?? older else { return nil }
         let draft = Draft("api_key", written, context)
@@ -67,15 +68,23 @@ struct APIConverter {
             draft.reject()
             return nil
         }
-        do { _ = try APIKeyFile.parse(file.bytes, path: file.path, now: 0) } catch {
+        let keys: [APIKeyFile.Key]
+        do { keys = try APIKeyFile.parse(file.bytes, path: file.path, now: 0) } catch {
             draft.blockers.append("\(error).")
             draft.reject()
             return nil
         }
-        let path = draft.attach(file.bytes, named: "bootstrap", isSecret: true)
+        var lines = String(decoding: file.bytes, as: UTF8.self).split(
+            omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        for key in keys where accounts.restricts(key.account) {
+            lines[key.line - 1] = ""
+            draft.changes.append("The key of \(key.origin) is not copied, since the export restricts it.")
+        }
+        let bytes = draft.changes.isEmpty ? file.bytes : Array(lines.joined(separator: "\n").utf8)
+        let path = draft.attach(bytes, named: "bootstrap", isSecret: true)
         draft.changes.append("The bootstrap_file is copied from \(file.path).")
         draft.accept()
-        return .map(["bootstrap_file": .text(path)])
+        return (.map(["bootstrap_file": .text(path)]), keys.map(\.account).filter { !accounts.restricts($0) })
     }
 
     /// The name of `api_key.bootstrap_file` in EMQX 5.0.
@@ -102,6 +111,10 @@ struct APIConverter {
             listener["enable"] = nil
             if let address = BindAddress(bind), taken.contains(where: address.overlaps) {
                 draft.omit("listeners.\(kind)", "Another listener binds \(bind).", at: listener.place)
+            } else if kind == "https",
+                TLSCheck(context: draft.context).lacksExample(listener["ssl_options"] ?? listener)
+            {
+                draft.changes.append("listeners.https is not opened. \(TLSCheck.missingExample)")
             } else if kind == "https", let reason = prepareHTTPS(&listener, draft) {
                 draft.omit("listeners.https", reason, at: listener.place)
             } else {

@@ -1,3 +1,4 @@
+import Access
 import EMQXSyntax
 import NodeConfig
 
@@ -6,13 +7,23 @@ import NodeConfig
 ///
 /// `EMQX_…` variables address entries by number, so every entry keeps its position.
 struct AccessChain {
-    private let placeholder: Setting
+    private let kind: ChainKind
     private(set) var entries: [Setting] = []
     /// The first enabled entry whose decisions the output lacks.
     private(set) var gap: (object: String, index: Int)?
 
-    /// - Parameter placeholder: an entry that allows nothing. It is written disabled where one is left out.
-    init(placeholder: Setting) { self.placeholder = placeholder }
+    init(_ kind: ChainKind) { self.kind = kind }
+
+    /// A disabled entry that allows nothing. It keeps the position of one that is not written.
+    static func placeholder(for kind: ChainKind) -> Setting {
+        var entry: Setting =
+            kind == .authentication
+            ? .map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])
+            : .map(["type": .text("file"), "rules": .list([.map(["permission": .text("deny")])])])
+        entry["enable"] = .flag(false)
+        entry[ImportPin.key] = .text(ImportPin.wholeMapping)
+        return entry
+    }
 
     /// Declares that unknown entries may come before the `count` that will be added.
     /// The caller ends the chain with ``skip()``, which fills the gap's position.
@@ -40,10 +51,5 @@ struct AccessChain {
     }
 
     /// Fills the position of an entry that is not written.
-    mutating func skip() {
-        var entry = placeholder
-        entry["enable"] = .flag(false)
-        entry[ImportPin.key] = .text(ImportPin.wholeMapping)
-        entries.append(entry)
-    }
+    mutating func skip() { entries.append(Self.placeholder(for: kind)) }
 }

@@ -44,12 +44,10 @@ enum Alternatives {
 
     static func forArchiveMember(_ name: String) -> String {
         let tables = [
-            ("scram", "Add users with `sluice ctl users add`."),
-            ("banned", "Add bans with `sluice ctl banned add`."), ("admin", "Add users with `sluice ctl admins add`."),
-            ("emqx_app", "Add keys with `sluice ctl api-keys add`."), ("retain", "Publish retained messages again."),
+            ("scram", "Add users with `sluice ctl users add`."), ("retain", "Publish retained messages again."),
         ]
         guard name.hasPrefix("mnesia/") else {
-            return "Only the archive's cluster.hocon, users and access rules are read."
+            return "Only the archive's cluster.hocon and its tables of access control are read."
         }
         return "This table is not read." + (tables.first { name.contains($0.0) }.map { " \($0.1)" } ?? "")
     }

@@ -24,14 +24,14 @@ struct AuthenticationConverter {
         let input = context.input
         let list = context.source.take("authentication")
         let isEmpty = list?.elements.contains(where: \.isEnabled) != true
-        if isEmpty, allowsAnonymous { return convert(list, of: nil) }
         // Variables such as `…AUTHENTICATION__1__SECRET` change single keys of entries that may have more.
         let isComplete = input.overridingSettings["authentication"].map { $0.kind == .list || $0["mechanism"] != nil }
         if let part = input.unread.first, isEmpty || isComplete != true {
             input.unread.failClosed("Its authenticators are unknown, so every client is rejected.")
             return convert(list, of: nil, after: part)
         }
-        return convert(list, of: nil, after: isEmpty && input.isHardened ? "the hardened security profile" : nil)
+        let needsOne = isEmpty && input.isHardened && !allowsAnonymous
+        return convert(list, of: nil, after: needsOne ? "the hardened security profile" : nil)
     }
 
     /// - Parameters:
@@ -40,8 +40,7 @@ struct AuthenticationConverter {
     func convert(_ list: Setting?, of listener: (kind: String, name: String)?, after gap: String? = nil) -> [Setting] {
         let object = (listener.map { "listeners.\($0).\($1)." } ?? "") + "authentication"
         let group = listener.map { "\($0):\($1)" } ?? SeedConverter.globalGroup
-        let builtIn = Setting.map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])
-        var chain = AccessChain(placeholder: builtIn)
+        var chain = AccessChain(.authentication)
         let sources = list?.elements ?? []
         if let gap { chain.beginWithGap(gap, before: sources.count) }
         for (index, source) in sources.enumerated() {

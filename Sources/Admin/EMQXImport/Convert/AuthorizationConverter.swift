@@ -68,6 +68,8 @@ final class AuthorizationConverter {
             result[ImportPin.key] = .text("no_match")
         }
         if draft.blockers.isEmpty { draft.accept() } else { draft.reject("Requests without a rule are denied.") }
+        // For the sources that scripts add later.
+        if input.version.wildcardsMatchDollar != true { result["match_dollar"] = .flag(false) }
         if !chain.entries.isEmpty { result["sources"] = .list(chain.entries) }
         return result
     }
@@ -83,8 +85,7 @@ final class AuthorizationConverter {
 
     /// - Parameter gap: what may deny requests before the first source.
     private func convert(sources: [Setting], after gap: String?) -> AccessChain {
-        let denial = Setting.map(["permission": .text("deny")])
-        var chain = AccessChain(placeholder: .map(["type": .text("file"), "rules": .list([denial])]))
+        var chain = AccessChain(.authorization)
         if let gap { chain.beginWithGap(gap, before: sources.count) }
         for (index, source) in sources.enumerated() {
             let draft = Draft("authorization.sources.\(index + 1)", source, context)

@@ -24,7 +24,16 @@ struct ClusterConverter {
     }
 
     func convert() -> Setting {
-        let name = context.source["node"]?["name"]?.text
+        let written = context.source.at("node.name")?.unlessBlank
+        let (name, unknownHost) = context.input.nodeName.name(
+            written: written?.text, prefix: context.source["name"]?.unlessBlank?.text)
+        if name != written?.text { context.source.merge(.nested(["node", "name"], .text(name))) }
+        if let unknownHost {
+            let note =
+                "EMQX's name ends in \(unknownHost), which the input does not show, so the $SYS topics have \(name). "
+            context.report.add(
+                "node.name", .changed, note + "If subscribers use another name, set node.name.", at: written?.place)
+        }
         let cluster = seeds.isEmpty ? reportStandalone() : staticCluster(nodeName: name)
         if cluster != nil {
             context.source.merge(.nested(["node", "role"], context.source["node"]?["role"] ?? .text("core")))
@@ -55,7 +64,7 @@ struct ClusterConverter {
         }.value
     }
 
-    private func staticCluster(nodeName: String?) -> Setting? {
+    private func staticCluster(nodeName: String) -> Setting? {
         SectionConverter(context).section("cluster", KeyPolicy(inert: ["*"])) { cluster, draft in
             cluster["static"] = .map(["seeds": .list(seeds.map(Setting.text))])
             cluster["dns"] = nil
@@ -68,7 +77,7 @@ struct ClusterConverter {
             draft.changes.append(
                 "It cannot join EMQX nodes, and accepts clients once all seeds run Sluice. "
                     + "Copy the output to each node, and set its node.name there.")
-            if !seeds.contains(nodeName ?? "") {
+            if !seeds.contains(nodeName) {
                 draft.changes.append("This node's name is not among the seeds. Check node.name before the start.")
             }
         }.value

@@ -35,20 +35,19 @@ struct ConfigurationConverter {
             context: context, zones: zones, rates: rates, authenticators: authenticators, authenticates: authenticates,
             defaults: !input.hasConfigurationFile ? .unknown : isOpen ? .open : .loopback,
             allowsAnonymous: allowsAnonymous, ports: input.ports,
-            sharedBlockers: mqtt.blockers + UnusedRoots.accessBlockers(context))
+            sharedBlockers: mqtt.blockers + UnusedRoots.accessBlockers(context),
+            certificateBlockers: mqtt.certificateBlockers)
         result["listeners"] = listeners.convert()
         result["authentication"] = Setting.list(authentication).unlessBlank
         result["authorization"] = AuthorizationConverter(context).convert(addingDefault: hasClients)
         let seed = SeedConverter(context: context)
-        result["seed"] =
-            Setting.map([
-                "users": try input.tables[MnesiaTable.users].flatMap {
-                    try seed.users(of: $0, owner: context.builtInUsers)
-                },
-                "acl": try input.tables[MnesiaTable.accessRules].flatMap(seed.rules),
-            ]).unlessBlank
+        if let table = input.tables[MnesiaTable.users] { try seed.addUsers(of: table, owner: context.builtInUsers) }
+        if let table = input.tables[MnesiaTable.accessRules] { try seed.addRules(of: table) }
+        try BanConverter(context: context).convert()
+        if context.isEditable { EditableChains(context).move(from: &result) }
         result["mqtt"] = mqtt.value
-        result.merge(APIConverter(context).convert(defaults: listeners.defaults, taken: Self.addresses(of: result)))
+        result.merge(try APIConverter(context).convert(defaults: listeners.defaults, taken: Self.addresses(of: result)))
+        result["seed"] = context.seeds.unlessBlank
         result.merge(sections.others())
         UnusedRoots.report(context)
         reportUnpublishedPorts(of: result)

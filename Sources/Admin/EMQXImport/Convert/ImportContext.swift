@@ -13,10 +13,14 @@ final class ImportContext {
     var source: Setting
     /// Absolute.
     let folder: String
+    /// See ``ImportOptions/isEditable``.
+    let isEditable: Bool
     let report: ReportBuilder
     var fileNames = UniqueNames()
     /// Secrets, certificates, access lists and schemas of the imported objects.
     var files: [OutputFile] = []
+    /// The value of the key `seed`.
+    private(set) var seeds = Setting.map()
     /// Whether the output has anything of the input.
     var usesInput = false
     var builtInUsers: BuiltInUsers?
@@ -27,11 +31,23 @@ final class ImportContext {
     /// The enabled transformations that are left out.
     var missingTransformations: [String] = []
 
-    init(_ input: EMQXInput, folder: String, report: ReportBuilder) {
+    init(_ input: EMQXInput, folder: String, isEditable: Bool, report: ReportBuilder) {
         self.input = input
         source = input.configuration
         self.folder = folder
+        self.isEditable = isEditable
         self.report = report
+    }
+
+    /// Adds the file of a key of `seed`.
+    /// - Returns: a sentence for the report.
+    @discardableResult
+    func addSeed(_ key: String, _ bytes: [UInt8], suffix: String = ".json") -> String {
+        let path = "secrets/" + fileNames.make(from: "seed-\(key)") + suffix
+        files.append(OutputFile(path: path, bytes: bytes, isSecret: true))
+        seeds[key] = .text(path)
+        usesInput = true
+        return "A new data directory starts with \(path)."
     }
 
     /// The members of a mapping; any other value is reported.
@@ -61,6 +77,10 @@ final class ImportContext {
 extension String {
     /// With a capital and a full stop.
     var asSentence: String { prefix(1).uppercased() + dropFirst() + (hasSuffix(".") ? "" : ".") }
+}
+
+extension Int {
+    func counted(_ noun: String) -> String { "\(self) \(noun)\(self == 1 ? "" : "s")" }
 }
 
 extension ConfigProblem {

@@ -25,6 +25,8 @@ struct ListenerConverter {
     let ports: PublishedPorts?
     /// Why no listener may open.
     let sharedBlockers: [String]
+    /// Why none may open that can see a client's certificate.
+    let certificateBlockers: [String]
 
     private static let defaultPorts = ["tcp": 1883, "ssl": 8883, "ws": 8083, "wss": 8084]
 
@@ -55,7 +57,7 @@ struct ListenerConverter {
     func convert() -> Setting? {
         let source = context.source.take("listeners")
         var result = Setting.map()
-        var bound: [BindAddress] = []
+        var bound = BoundAddresses(of: source)
         for (kind, named) in context.entries(of: source, "listeners") {
             for (name, listener) in context.entries(of: named, "listeners.\(kind)") {
                 let draft = Draft("listeners.\(kind).\(name)", listener, context)
@@ -74,7 +76,7 @@ struct ListenerConverter {
     private func reportAnonymous(_ result: Setting, source: Setting?) {
         var (open, local): ([String], [String]) = ([], [])
         for (kind, named) in result.entries {
-            for (name, listener) in named.entries where listener.isEnabled {
+            for (name, listener) in named.entries where listener.isEnabled && !Self.requiresCertificate(listener) {
                 guard let bind = listener["bind"]?.text else { continue }
                 let written = source?[kind]?[name]?["bind"].map { Self.address($0.text) }
                 if listener["allow_anonymous"]?.isTrue == true {
@@ -96,19 +98,24 @@ struct ListenerConverter {
             "These listeners accept every client from the network, as in the input: \(open.joined(separator: ", ")).")
     }
 
+    private static func requiresCertificate(_ listener: Setting) -> Bool {
+        listener.at("ssl_options.verify")?.text == "verify_peer"
+            && listener.at("ssl_options.fail_if_no_peer_cert")?.isTrue == true
+    }
+
     private var defaultHost: String { defaults == .open && !context.input.isHardened ? "0.0.0.0" : "127.0.0.1" }
 
     /// The listener `default` of a kind, which the input does not define.
-    private func defaultListener(_ kind: String, _ bound: inout [BindAddress]) -> Setting? {
+    private func defaultListener(_ kind: String, _ bound: inout BoundAddresses) -> Setting? {
         let draft = Draft("listeners.\(kind).default", nil, context)
         let address = BindAddress(host: defaultHost, port: Self.defaultPorts[kind] ?? 0)
         var absence: String?
-        if bound.contains(where: address.overlaps) {
+        if bound.isTaken(address) {
             absence = "Another listener uses its port."
         } else if kind == "ssl" || kind == "wss",
             context.input.files.findOriginal("${EMQX_ETC_DIR}/certs/key.pem") == nil
         {
-            absence = "EMQX's example certificate is not in the input. Add a listener with your own."
+            absence = TLSCheck.missingExample
         }
         if let absence {
             context.report.add(draft.object, .changed, "It is not opened. \(absence)", at: nil)
@@ -121,7 +128,7 @@ struct ListenerConverter {
         return convert(.map(["bind": .text("\(address)")]), kind: kind, name: "default", draft, &bound)
     }
 
-    private func convert(_ listener: Setting, kind: String, name: String, _ draft: Draft, _ bound: inout [BindAddress])
+    private func convert(_ listener: Setting, kind: String, name: String, _ draft: Draft, _ bound: inout BoundAddresses)
         -> Setting?
     {
         guard let port = Self.defaultPorts[kind] else {
@@ -146,12 +153,19 @@ struct ListenerConverter {
             draft.accept()
             return disabled
         }
+        let usesTLS = kind == "ssl" || kind == "wss"
+        if usesTLS, TLSCheck(context: context).lacksExample(source["ssl_options"] ?? .map()) {
+            draft.changes.append("It is not opened. \(TLSCheck.missingExample)")
+            draft.accept()
+            return disabled
+        }
         prepare(&source, kind: kind, draft)
+        let requiresCertificate = usesTLS && Self.requiresCertificate(source)
         let chain = authenticators.convert(source.take("authentication"), of: (kind, name))
         let isAnonymous =
             !authenticates && !chain.contains(where: \.isEnabled) || source["enable_authn"]?.text == "false"
         let isDefault = defaults == .loopback && source["bind"] == nil
-        if isAnonymous, !allowsAnonymous, let open = address, !open.isLoopback,
+        if isAnonymous, !requiresCertificate, !allowsAnonymous, let open = address, !open.isLoopback,
             let host = isDefault ? "127.0.0.1" : ports?.onlyHost(of: open.port)
         {
             let limited = BindAddress(host: host, port: open.port)
@@ -164,14 +178,19 @@ struct ListenerConverter {
         if address?.isLoopback == false, isAnonymous {
             value["allow_anonymous"] = .flag(true)
             draft.changes.append(
-                "It accepts every client without authentication, as the input does; allow_anonymous is set. "
+                "It accepts every client \(requiresCertificate ? "with a valid certificate" : "without authentication"), "
+                    + "as the input does; allow_anonymous is set. "
                     + "If another file has your authentication, import that file too.")
         }
         var alone = value
         alone["allow_anonymous"] = .flag(true)
         draft.validate(in: .nested(["listeners", kind, "checked"], alone))
         draft.blockers += sharedBlockers
-        if let address, bound.contains(where: address.overlaps) {
+        if usesTLS && source.at("ssl_options.verify")?.text == "verify_peer" || source["proxy_protocol"]?.isTrue == true
+        {
+            draft.blockers += certificateBlockers
+        }
+        if let address, bound.isTaken(address) {
             draft.blockers.append("Another listener binds \(bind).")
         }
         guard draft.blockers.isEmpty, let address else {
@@ -179,7 +198,8 @@ struct ListenerConverter {
             context.usesInput = true
             return disabled
         }
-        bound.append(address)
+        bound.all.append(address)
+        if bound.isIPv6Only(address) { value["ipv6_only"] = .flag(true) }
         draft.accept()
         return value
     }
@@ -193,6 +213,14 @@ struct ListenerConverter {
         if source["proxy_protocol"]?.isTrue == true {
             draft.changes.append(
                 "PROXY headers are accepted only from loopback. Add your proxies to proxy_trusted_addresses.")
+            let timeout =
+                Draft.asDuration(source["proxy_protocol_timeout"], unit: "ms") ?? source["proxy_protocol_timeout"]
+            if let duration = timeout.flatMap({ Units.duration($0.text) }), duration < .milliseconds(100) {
+                source["proxy_protocol_timeout"] = .text("100ms")
+                draft.changes.append("proxy_protocol_timeout is 100ms, the shortest that Sluice takes.")
+            }
+        } else {
+            source["proxy_protocol_timeout"] = nil
         }
         if source.kind == .map { rates.apply(to: &source, draft) }
         if source["mountpoint"]?.text.wholeMatch(of: /(\$\{client_attrs\.[^}]+\})+/) != nil {
@@ -249,5 +277,27 @@ struct ListenerConverter {
             guard let value = tls.take(key), !value.isBlank, !["false", "10"].contains(value.text) else { continue }
             draft.keysWithoutEffect.append("ssl_options.\(key) (without verify_peer)")
         }
+    }
+}
+
+/// The addresses of the listeners so far. As in EMQX, IPv4 and IPv6 may each have a listener on one port.
+private struct BoundAddresses {
+    var all: [BindAddress] = []
+    /// Those that the input's enabled listeners bind with IPv4.
+    private let ipv4Ports: Set<Int>
+
+    init(of listeners: Setting?) {
+        let enabled = (listeners?.entries ?? []).filter { $0.key != "quic" }.flatMap(\.value.entries).filter(
+            \.value.isEnabled)
+        let addresses = enabled.compactMap {
+            $0.value["bind"].flatMap { BindAddress(ListenerConverter.address($0.text)) }
+        }
+        ipv4Ports = Set(addresses.filter { !$0.isIPv6 }.map(\.port))
+    }
+
+    func isIPv6Only(_ address: BindAddress) -> Bool { address.host == "::" && ipv4Ports.contains(address.port) }
+
+    func isTaken(_ address: BindAddress) -> Bool {
+        all.contains { $0.overlaps(address) && ($0.isIPv6 == address.isIPv6 || !isIPv6Only($0.isIPv6 ? $0 : address)) }
     }
 }

@@ -38,6 +38,7 @@ final class RuleSetConverter {
             acceptAll()
             context.report.report.warnings = loaded.problems.filter { $0.severity == .warning }.truncated().map(
                 \.headline)
+            if context.isEditable { objects = EditableRules(context: context).move(objects) }
             return render(inliningSchemas: false)
         }
     }

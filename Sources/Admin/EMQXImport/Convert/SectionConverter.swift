@@ -28,12 +28,8 @@ struct SectionConverter {
     init(_ context: ImportContext) { self.context = context }
 
     /// - Returns: also why no listener may open: without these keys, clients could choose their own identity,
-    ///   or escape a rule that denies by an attribute.
-    func mqtt() -> (value: Setting?, blockers: [String]) {
-        let identity = [
-            "peer_cert_as_username", "peer_cert_as_clientid", "use_username_as_clientid", "clientid_override",
-            "client_attrs_init", "namespace_as_mountpoint",
-        ]
+    ///   or escape a rule that denies by an attribute. The `certificateBlockers` concern only clients with a certificate.
+    func mqtt() -> (value: Setting?, blockers: [String], certificateBlockers: [String]) {
         // Its place in EMQX 5.0.
         if let strategy = context.source["broker"]?.take("shared_subscription_strategy"),
             context.source["mqtt"]?["shared_subscription_strategy"] == nil
@@ -45,14 +41,20 @@ struct SectionConverter {
             context.source["mqtt"]?["client_attrs_init"] = .list(list.elements)
         }
         let source = context.source["mqtt"] ?? .map()
-        let check = Draft("mqtt", source, context)
-        for key in identity {
-            _ = check.convert(
-                .map([key: source[key]]), by: ConfigurationFields.below("mqtt"),
-                KeyPolicy(inertValues: Self.mqttPolicy.inertValues))
+        func blockers(_ keys: String...) -> [String] {
+            let check = Draft("mqtt", source, context)
+            for key in keys {
+                _ = check.convert(
+                    .map([key: source[key]]), by: ConfigurationFields.below("mqtt"),
+                    KeyPolicy(inertValues: Self.mqttPolicy.inertValues))
+            }
+            return check.blockers
         }
+        let ofAll = blockers(
+            "use_username_as_clientid", "clientid_override", "client_attrs_init", "namespace_as_mountpoint")
+        let ofCertificates = blockers("peer_cert_as_username", "peer_cert_as_clientid")
         let result = section("mqtt", Self.mqttPolicy)
-        return (result.value, (result.isAccepted ? check.blockers : ["The mqtt settings cannot be imported."]))
+        return (result.value, result.isAccepted ? ofAll : ["The mqtt settings cannot be imported."], ofCertificates)
     }
 
     func others() -> Setting {

@@ -10,9 +10,7 @@ struct SeedConverter {
     let context: ImportContext
 
     /// - Parameter owner: the chain that has the built-in authenticator, and its settings.
-    /// - Returns: the file's path; nil if there are no users.
-    func users(of table: MnesiaTable, owner: ImportContext.BuiltInUsers?) throws -> Setting? {
-        let draft = Draft(MnesiaTable.users, nil, context)
+    func addUsers(of table: MnesiaTable, owner: ImportContext.BuiltInUsers?) throws {
         var changes: [UserStore.Change] = []
         var skipped: [String: Int] = [:]
         try table.forEachRow { row in
@@ -34,27 +32,26 @@ struct SeedConverter {
         }
         for (reason, count) in skipped.sorted(by: { $0.key < $1.key }) {
             context.report.add(
-                draft.object + ", other users", .leftOut, "\(Self.count(count, "user")). \(reason)", at: nil)
+                MnesiaTable.users + ", other users", .leftOut, "\(count.counted("user")). \(reason)", at: nil)
         }
-        guard !changes.isEmpty else { return nil }
+        guard !changes.isEmpty else { return }
         let store = try UserStore(path: nil)
         do { try store.apply(changes) } catch {
             throw ImportFailure(.inputLimit, "\(error)", hint: nil, file: table.file.path)
         }
-        return accept(
-            store.exported, "users", "\(Self.count(changes.count, "user")), with their password hashes", draft)
+        let note = context.addSeed("users", store.exported.encoded(pretty: true))
+        let summary = "\(changes.count.counted("user")), with their password hashes."
+        context.report.add(MnesiaTable.users, .imported, "\(summary) \(note)", at: nil)
     }
 
-    /// - Returns: the file's path; nil if there are no rules.
-    func rules(of table: MnesiaTable) throws -> Setting? {
-        let draft = Draft(MnesiaTable.accessRules, nil, context)
+    func addRules(of table: MnesiaTable) throws {
         var changes: [BuiltInRules.Change] = []
         try table.forEachRow { row in
             guard row.count == 2, let subject = row.first.flatMap(Self.subject), case .list(let terms)? = row.last
             else {
                 throw table.malformedRow
             }
-            let list = Draft("\(draft.object): \(subject.name)", nil, context)
+            let list = Draft("\(MnesiaTable.accessRules): \(subject.name)", nil, context)
             let converted = AccessListConverter(draft: list).convert(terms.map { (Self.listRule($0), table.place) })
             guard list.blockers.isEmpty else { throw table.malformedRow }
             if list.hasNotes { list.accept() }
@@ -63,21 +60,12 @@ struct SeedConverter {
             }
             if !rules.isEmpty { changes.append(.replace(rules, subject)) }
         }
-        guard !changes.isEmpty else { return nil }
+        guard !changes.isEmpty else { return }
         let store = try BuiltInRules(path: nil)
         try store.apply(changes)
-        return accept(store.exported, "acl", Self.count(store.count, "rule"), draft)
+        let note = context.addSeed("acl", store.exported.encoded(pretty: true))
+        context.report.add(MnesiaTable.accessRules, .imported, "\(store.count.counted("rule")). \(note)", at: nil)
     }
-
-    private func accept(_ content: JSONValue, _ name: String, _ summary: String, _ draft: Draft) -> Setting {
-        let path = "secrets/" + context.fileNames.make(from: "seed-\(name)") + ".json"
-        context.files.append(OutputFile(path: path, bytes: content.encoded(pretty: true), isSecret: true))
-        context.usesInput = true
-        context.report.add(draft.object, .imported, "\(summary). A new data directory starts with \(path).", at: nil)
-        return .text(path)
-    }
-
-    private static func count(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
     private static func subject(_ key: ErlangTerm) -> BuiltInRules.Subject? {
         if key == .atom("0") { return .all }

@@ -5,6 +5,20 @@ import TLS
 struct TLSCheck {
     let context: ImportContext
 
+    static let missingExample = "EMQX's example certificate is not in the input. Add a listener with your own."
+
+    /// Whether a server's `ssl_options` use the certificate that EMQX ships with, which the input lacks.
+    func lacksExample(_ options: Setting) -> Bool {
+        [("certfile", "certs/cert.pem"), ("keyfile", "certs/key.pem")].allSatisfy { key, name in
+            let paths = ["${EMQX_ETC_DIR}", "etc", "./etc", "/etc/emqx", ContainerFiles.home + "/etc"].map {
+                "\($0)/\(name)"
+            }
+            let path = options[key]?.text ?? paths[0]
+            return paths.contains(path) && file(.text(path)) == nil && !context.input.unread.mayReplaceFiles
+                && !context.input.files.replaces(etcFile: name, countsUnreadMounts: true)
+        }
+    }
+
     /// The content of a key such as `certfile`. Exports and the REST API have the PEM text itself where a file has its path.
     func file(_ value: Setting?) -> InputFile? {
         guard let value, !value.isBlank else { return nil }

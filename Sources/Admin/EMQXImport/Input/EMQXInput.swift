@@ -16,6 +16,7 @@ struct EMQXInput {
     private(set) var hasConfigurationFile = false
     /// Nil without a Compose file.
     private(set) var ports: PublishedPorts?
+    private(set) var nodeName = NodeNameClues()
     /// Whether a volume may have the dashboard's users.
     private(set) var hasUnreadDatabase = false
     /// The settings that override `cluster.hocon`, and so apply whatever EMQX's dashboard has stored.
@@ -35,6 +36,10 @@ struct EMQXInput {
         } else {
             let project = try ComposeProject(composeFiles, variableFiles: variableFiles, environment: host)
             let found = try ComposeService(project, environment: host, unread: unread, report: report)
+            // An export has what they have stored.
+            if !named.contains(where: ExportArchive.isOne) {
+                try APICallers(project: project, broker: found.name, environment: host).report(to: unread)
+            }
             files = InputFiles(container: found.files, composeFolder: project.folder, named: named, host: host)
             service = found
         }
@@ -55,6 +60,8 @@ struct EMQXInput {
         environment.variables.merge(variables.values) { $1 }
         let mounted = try service?.files.inputs(in: environment) ?? []
         let layers = (mounted + named).filter { isRead($0, report) }
+        nodeName.container = service.map { ($0.hostName, $0.address) }
+        nodeName.isVariable = settings.contains { $0.at("node.name") != nil }
         let budget = InputBudget()
         configuration = try read(layers.filter { !Self.overridesVariables($0) }, budget, environment, report)
         let overrides = try read(layers.filter(Self.overridesVariables), budget, environment, report)
@@ -131,6 +138,7 @@ struct EMQXInput {
         }
         tables.merge(archive.tables) { $1 }
         version = archive.version ?? version
+        nodeName.exported = archive.node
         return archive.configuration
     }
 

@@ -7,8 +7,10 @@ import EMQXSyntax
 struct ExportArchive {
     let configuration: InputFile
     private(set) var version: EMQXVersion?
-    /// By member name, the tables of users, access rules and administrators.
+    /// By member name, the tables that the import converts.
     private(set) var tables: [String: MnesiaTable] = [:]
+    /// The name of the node that wrote it.
+    private(set) var node: String?
     /// The other members, without the top folder and without empty tables.
     private(set) var others: [String] = []
 
@@ -22,6 +24,7 @@ struct ExportArchive {
     init(_ file: InputFile) throws {
         let stream = GzipStream(file)
         var found: InputFile?
+        var node: String?
         for count in 0... {
             let header = try stream.read(Self.blockSize)
             if header.allSatisfy({ $0 == 0 }) { break }
@@ -39,7 +42,9 @@ struct ExportArchive {
             let isFile = header[156] == UInt8(ascii: "0") || header[156] == 0
             func table() throws -> MnesiaTable {
                 let member = InputFile(path: "\(file.path)/\(name)", bytes: try stream.read(size))
-                return MnesiaTable(file: member, object: "\(file.name): \(name)")
+                let table = MnesiaTable(file: member)
+                node = node ?? table.node
+                return table
             }
             if isFile, name == "cluster.hocon", found == nil {
                 guard size <= InputBudget.maxFileBytes else {
@@ -49,7 +54,7 @@ struct ExportArchive {
             } else if isFile, name == "META.hocon", size <= Self.maxEmptyTableBytes {
                 let text = String(decoding: try stream.read(size), as: UTF8.self)
                 version = text.firstMatch(of: /version"?\s*[=:]\s*"?([^"\s,}]+)/).flatMap { EMQXVersion($0.1) }
-            } else if isFile, [MnesiaTable.users, MnesiaTable.accessRules, MnesiaTable.administrators].contains(name) {
+            } else if isFile, MnesiaTable.names.contains(name) {
                 guard size <= DiskLog.maxBytes else {
                     throw stream.failure(.inputLimit, "\(name) is larger than 256 MiB")
                 }
@@ -65,6 +70,7 @@ struct ExportArchive {
         try stream.finish()
         guard let found else { throw stream.failure(.missingInput, "the archive has no cluster.hocon") }
         configuration = found
+        self.node = node
     }
 }
 

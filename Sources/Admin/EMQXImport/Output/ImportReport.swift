@@ -71,6 +71,13 @@ final class ReportBuilder {
         add(object, status, [note], at: place)
     }
 
+    /// Takes back the notes of an imported object that name a file which is not written after all.
+    func removeNotes(of object: String, naming path: String) {
+        guard let index = positions[object], report.items[index].status == .changed else { return }
+        report.items[index].notes.removeAll { $0.hasSuffix(" \(path).") }
+        if report.items[index].notes.isEmpty { report.items[index].status = .imported }
+    }
+
     func add(_ object: String, _ status: ImportReport.Status, _ notes: [String], at place: Place?) {
         guard let index = positions[object] else {
             positions[object] = report.items.count

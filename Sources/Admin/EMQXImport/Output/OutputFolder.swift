@@ -12,6 +12,7 @@ package struct OutputFile: Sendable {
     package let isSecret: Bool
 
     fileprivate var isSchema: Bool { path.hasPrefix("rules/schemas/") }
+    fileprivate var hasRules: Bool { path.hasPrefix("rules/") && !isSchema || path == "secrets/seed-rules.yaml" }
 }
 
 /// The folder that an import writes to.
@@ -62,7 +63,7 @@ package struct OutputFolder {
     }
 
     private func otherRuleFiles(besides files: [OutputFile]) throws -> [String] {
-        let own = files.filter { $0.path.hasPrefix("rules/") && !$0.isSchema }.map {
+        let own = files.filter(\.hasRules).map {
             SourceFile(name: "\(path)/\($0.path)", bytes: $0.bytes)
         }
         let names = Set(own.map(\.name))

@@ -7,6 +7,9 @@ struct ComposeService {
     private(set) var version: EMQXVersion?
     private(set) var files = ContainerFiles()
     private(set) var ports = PublishedPorts()
+    private(set) var hostName: String?
+    /// Its IPv4 address, if that is fixed.
+    private(set) var address: String?
     private var imageVariables: [Variable] = []
     private var fileVariables: [Variable] = []
     private var ownVariables: [Variable] = []
@@ -27,10 +30,12 @@ struct ComposeService {
             try readVariables(of: definition)
             readPorts(of: definition.service)
             try readMounts(of: definition)
+            hostName = project.roughText(definition.service["hostname"]) ?? hostName
+            address =
+                project.roughText(definition.service["networks"]?.entries?.first?.value["ipv4_address"]) ?? address
         }
         try readImage(of: definitions)
         findScripts(of: definitions)
-        try APICallers(project: project, broker: name, environment: environment).report(to: unread)
         for variable in project.unpassedVariables where !variables.contains(where: { $0.name == variable.name }) {
             report.add(
                 variable.name, .changed, "It is applied, although the Compose file does not pass it to EMQX.",
