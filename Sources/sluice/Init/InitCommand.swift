@@ -11,6 +11,7 @@ struct InitCommand: ParsableCommand {
         usage: """
             sluice init
             sluice init --name <host> [--core <host> ...] [--replicant <host> ...] [--nginx <address>] [<options>]
+            sluice init --import <dir> [--core <host> ...] [--replicant <host> ...] [<options>]
             sluice init add [--core <host> ...] [--replicant <host> ...] [--dir <dir>]
             sluice init remove [--core <name or host> ...] [--replicant <name or host> ...] [--dir <dir>]
             sluice init renew [--name <host> ...] [--drop-name <host> ...] [--cert <file> --key <file>] [--dir <dir>]
@@ -42,6 +43,12 @@ struct InitCommand: ParsableCommand {
     @Option(help: file("Its root certificate, unless the CA is public."), completion: .file()) var ca: String?
     @Option(help: "The setup's folder. Default: \(SetupRequest.defaultFolder).", completion: .directory)
     var dir: String?
+    @Option(
+        name: .customLong("import"),
+        help: ArgumentHelp(
+            "Take the listeners, access control and rules from the output of `sluice import emqx`.", valueName: "dir"),
+        completion: .directory)
+    var importedFolder: String?
     @Flag(help: "Also accept MQTT without TLS from the network, which exposes passwords.") var plainMqtt = false
     @Flag(help: "Run each part in its folder, without systemd or root.") var noService = false
     @Flag(help: "Archive the devices' messages for 7 days, up to 5GB, to trace lost ones.") var archive = false
@@ -80,7 +87,8 @@ struct InitCommand: ParsableCommand {
             guard dropName.isEmpty else {
                 throw ControlError(.invalid, "--drop-name applies only to sluice init renew.")
             }
-            guard name.isEmpty, !json, isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else {
+            guard name.isEmpty, importedFolder == nil, !json, isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1
+            else {
                 return try SetupRun.create(request)
             }
             return try SetupRun.create(try SetupDialogue.complete(request) { Console.write($0, to: STDERR_FILENO) })
@@ -102,6 +110,7 @@ struct InitCommand: ParsableCommand {
         request.omitsService = noService
         request.hasArchive = archive
         request.dataDirectory = dataDir
+        request.importedFolder = importedFolder
         request.program = program
         request.bind = bind
         let ports: [SetupPort: Int?] = [

@@ -22,7 +22,7 @@ struct PlanCheck {
 
     func run() throws {
         try require(
-            !plan.names.isEmpty,
+            !plan.names.isEmpty || plan.imported != nil,
             "--name is missing: the host name or IP address that devices and browsers connect to, as in\n"
                 + "  sluice init --name mqtt.example.com\nOn a terminal, sluice init asks for it.")
         try require(plan.names.count <= Self.maxNames, "--name takes at most \(Self.maxNames) names.")

@@ -9,10 +9,12 @@ struct SetupPlan: Codable {
         let number: Int
         let role: Role
         let host: SetupHost
+        /// Its name in EMQX.
+        var importedName: String?
 
         /// Also the name of its folder.
         var label: String { role == .single ? "sluice" : "\(role == .core ? "n" : "r")\(number)" }
-        var name: String { "\(label)@\(host)" }
+        var name: String { importedName ?? "\(label)@\(host)" }
     }
 
     /// Who has signed the certificate that clients see.
@@ -59,6 +61,8 @@ struct SetupPlan: Codable {
     let dataDirectory: String?
     /// Nil in a setup of 0.4, whose nodes each have the access rules in `sluice.yaml`. So must its new nodes.
     let seedsAccessRules: Bool?
+    /// Set if the listeners, access control and rules come from `sluice import emqx`.
+    let imported: ImportedFolder.Summary?
     /// The highest number of a removed node. No later node gets that node's name.
     private var lastRemoved: Int?
 
@@ -71,13 +75,15 @@ struct SetupPlan: Codable {
     var watchesNginxCertificate: Bool { hasNginx && issuer != .publicAuthority }
 
     /// The ports that clients connect to.
-    var publicPorts: [Int] { [ports.mqtts, ports.wss, ports.dashboard] + (allowsPlainMQTT ? [ports.mqtt] : []) }
+    var publicPorts: [Int] {
+        imported?.ports ?? [ports.mqtts, ports.wss, ports.dashboard] + (allowsPlainMQTT ? [ports.mqtt] : [])
+    }
     /// The ports of a node that other machines connect to.
     var nodePorts: [Int] {
         hasNginx ? Array(ports.link...ports.nodeDashboard) : publicPorts + (isCluster ? [ports.link] : [])
     }
 
-    init(_ request: SetupRequest) throws {
+    init(_ request: SetupRequest, imported: ImportedFolder.Summary? = nil) throws {
         func port(_ port: SetupPort) -> Int { request.ports[port] ?? port.standard }
         id = SecureRandom.bytes(count: 4).reduce(0) { $0 << 8 | UInt32($1) }
         names = try SetupRequest.hosts(request.names)
@@ -93,7 +99,10 @@ struct SetupPlan: Codable {
             path.hasPrefix("/") ? "/" + path.split(separator: "/").joined(separator: "/") : path
         }
         seedsAccessRules = true
-        if try add(request).isEmpty { nodes = [Node(number: 1, role: .single, host: SetupHost.loopback[0])] }
+        self.imported = imported
+        if try add(request).isEmpty {
+            nodes = [Node(number: 1, role: .single, host: SetupHost.loopback[0], importedName: imported?.nodeNames[0])]
+        }
     }
 
     /// - Returns: the request's nodes.
@@ -101,7 +110,7 @@ struct SetupPlan: Codable {
         let known = nodes.count
         for (role, host) in try Self.hosts(of: request) {
             let last = max(nodes.map(\.number).max() ?? 0, lastRemoved ?? 0)
-            nodes.append(Node(number: last + 1, role: role, host: host))
+            nodes.append(Node(number: last + 1, role: role, host: host, importedName: imported?.name(at: host)))
         }
         return Array(nodes[known...])
     }

@@ -15,6 +15,8 @@ package struct SetupRequest {
     package var allowsPlainMQTT = false
     package var omitsService = false
     package var hasArchive = false
+    /// The output of `sluice import emqx`.
+    package var importedFolder: String?
     package var program: String?
     package var dataDirectory: String?
     package var bind: String?
@@ -38,7 +40,7 @@ package struct SetupRequest {
             "--nginx": !nginx.isEmpty, "--cert": certificateFile != nil, "--key": keyFile != nil,
             "--ca": authorityFile != nil, "--plain-mqtt": allowsPlainMQTT, "--no-service": omitsService,
             "--program": program != nil, "--bind": bind != nil, "--drop-name": !droppedNames.isEmpty,
-            "--archive": hasArchive, "--data-dir": dataDirectory != nil,
+            "--archive": hasArchive, "--data-dir": dataDirectory != nil, "--import": importedFolder != nil,
         ]
         let options = given.filter(\.value).map(\.key) + ports.keys.map(\.option)
         guard let other = options.filter({ !allowed.contains($0) }).min() else { return }

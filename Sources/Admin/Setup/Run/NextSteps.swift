@@ -28,6 +28,15 @@ struct NextSteps {
         return starts.compactMap { $0 } + [check, dashboard, connect, rules(hasArchive), keep(until: end)]
     }
 
+    func afterImporting() -> [SetupReport.Step] {
+        let text = "Stop EMQX on these machines, since Sluice listens on the same ports."
+        let keep =
+            "Back up \(folder.path), and keep it secret: it has the passwords and keys. Then delete the imported folder."
+        return [firewall, installProgram(on: plan.nodes), Step(id: "emqx", text: text), start(plan.nodes), check]
+            .compactMap { $0 }
+            + [Step(id: "keep", text: keep)]
+    }
+
     /// The check precedes nginx, so that no client reaches a node whose access rules differ.
     func afterAdding(_ nodes: [SetupPlan.Node]) -> [SetupReport.Step] {
         [firewall, installProgram(on: nodes), carryEdits(to: nodes), start(nodes), check].compactMap { $0 }
@@ -76,7 +85,11 @@ struct NextSteps {
     private var firewall: Step {
         let ports = plan.ports
         let open =
-            "\(ports.mqtts) (MQTT over TLS), \(ports.wss) (WebSocket), \(ports.dashboard) (dashboard)"
+            plan.imported.map {
+                $0.ports.isEmpty
+                    ? "none, all listeners are on loopback" : $0.ports.map(String.init).joined(separator: ", ")
+            }
+            ?? "\(ports.mqtts) (MQTT over TLS), \(ports.wss) (WebSocket), \(ports.dashboard) (dashboard)"
             + (plan.allowsPlainMQTT ? ", \(ports.mqtt) (MQTT without TLS)" : "")
         var lines = [
             "If there is a firewall, open these TCP ports.", "To clients\(plan.hasNginx ? ", on nginx" : ""): \(open)",

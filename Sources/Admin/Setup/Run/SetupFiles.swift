@@ -22,6 +22,7 @@ struct SetupFiles {
     static func password(of user: String) -> String { "private/\(user).password" }
 
     let plan: SetupPlan
+    var imported: ImportedFolder?
 
     func stored() throws -> SetupFile {
         let encoder = JSONEncoder()
@@ -32,10 +33,13 @@ struct SetupFiles {
     /// All but the certificate that clients see.
     /// - Parameters:
     ///   - membership: nil for a single node.
-    ///   - firstUsers: nil for a node that gets its users from the cluster.
-    func node(_ node: SetupPlan.Node, membership: Membership?, firstUsers: FirstUsers?) throws -> [SetupFile] {
+    ///   - firstUsers: nil for a node that gets its users from the cluster or the import.
+    ///   - isFounder: whether it may create the cluster, and so needs the import's seed files.
+    func node(_ node: SetupPlan.Node, membership: Membership?, firstUsers: FirstUsers?, isFounder: Bool) throws
+        -> [SetupFile]
+    {
         let folder = node.label
-        let configuration = NodeConfigurationText(plan: plan, node: node, hasFirstUsers: firstUsers != nil)
+        let configuration = NodeConfigurationText(plan: plan, node: node, hasFirstUsers: isFounder, imported: imported)
         var files = [
             SetupFile("\(folder)/sluice.yaml", configuration.text.utf8),
             SetupFile("\(folder)/rules/.keep", []),
@@ -54,12 +58,19 @@ struct SetupFiles {
                 .secret("\(folder)/secrets/admin.password", (firstUsers.administrator + "\n").utf8),
             ]
         }
+        files += imported?.files(of: node, in: plan, hasSeeds: isFounder) ?? []
         guard plan.hasService else { return files }
         return files + [
             SetupFile("\(folder)/sluice.service", ServiceUnit.node(plan).utf8),
             .secret("\(folder)/sluice.env", ServiceUnit.environment.utf8),
             SetupFile("\(folder)/install.sh", InstallScript.node(configuration).utf8, mode: 0o755),
         ]
+    }
+
+    /// For `private/`: what later runs need to admit nodes and to sign certificates.
+    static func keys(of authority: PrivateAuthority, cookie: [UInt8]?) -> [SetupFile] {
+        [SetupFile(Self.authority, authority.pair.certificates), .secret(authorityKey, authority.pair.key)]
+            + (cookie.map { [.secret(Self.cookie, $0)] } ?? [])
     }
 
     /// The files that name no node.
@@ -132,13 +143,14 @@ struct SetupFiles {
     }
 
     /// Loads each node's configuration as the node would, from the bytes that are about to be written.
-    static func validate(_ files: [SetupFile], of nodes: [SetupPlan.Node]) throws {
+    func validate(_ files: [SetupFile], of nodes: [SetupPlan.Node]) throws {
         let contents = Dictionary(files.map { ($0.path, $0.bytes) }) { first, _ in first }
         for node in nodes {
             let environment = Environment { contents["\(node.label)/\($0)"] }
             let problems = BrokerConfiguration.load(file: "sluice.yaml", environment: environment, catalogue: .full)
                 .problems
-            guard let problem = problems.first else { continue }
+            // The import has reported its own warnings.
+            guard let problem = problems.first(where: { imported == nil || $0.severity == .error }) else { continue }
             throw SetupError("The configuration of \(node.label) would be invalid: \(problem.headline)")
         }
     }
@@ -151,7 +163,7 @@ struct SetupFiles {
 /// What admits a node to the cluster.
 struct Membership {
     let authority: PrivateAuthority
-    let cookie: [UInt8]
+    var cookie = Array((SecureRandom.bytes(count: 32).hexadecimal + "\n").utf8)
 }
 
 /// The dashboard's administrator and two MQTT users, with passwords of 128 random bits.

@@ -27,7 +27,7 @@ package struct SetupReport: Encodable {
         self.summary = summary
         self.folder = folder.path
         nodes = plan.nodes.map { Node(name: $0.name, role: $0.role.rawValue, folder: folder[$0.label]) }
-        urls = plan.urls(at: plan.names[0]).merging(["dashboard": plan.dashboardURL]) { $1 }
+        urls = plan.names.first.map { plan.urls(at: $0).merging(["dashboard": plan.dashboardURL]) { $1 } } ?? [:]
         self.warnings = warnings
         self.steps = steps
     }

@@ -1,11 +1,10 @@
-import Buffers
-import Cryptography
 import FoundationEssentials
 import Glibc
 
 /// The things that `sluice init` does. Each checks everything first, and then writes all of its files or none.
 package enum SetupRun {
     package static func create(_ request: SetupRequest) throws -> SetupReport {
+        if let path = request.importedFolder { return try create(request, from: path) }
         var plan = try SetupPlan(request)
         try PlanCheck(plan: plan).run()
         let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
@@ -19,33 +18,63 @@ package enum SetupRun {
         plan.issuer = server.issuer
 
         let (layout, users) = (SetupFiles(plan: plan), try FirstUsers())
-        let cookie = Array((SecureRandom.bytes(count: 32).hexadecimal + "\n").utf8)
-        let membership = plan.isCluster ? Membership(authority: authority, cookie: cookie) : nil
+        let membership = plan.isCluster ? Membership(authority: authority) : nil
         var files =
             [SetupFiles.gitignore] + users.files + server.clientFiles + layout.nodeLists
         files += layout.server(server.pair, roots: server.trusted, on: plan.nodes)
         if plan.isCluster || plan.issuer == .privateAuthority {
-            files += [
-                SetupFile(SetupFiles.authority, authority.pair.certificates),
-                .secret(SetupFiles.authorityKey, authority.pair.key),
-            ]
+            files += SetupFiles.keys(of: authority, cookie: membership?.cookie)
         }
-        if plan.isCluster { files.append(.secret(SetupFiles.cookie, cookie)) }
         if plan.hasNginx { files += layout.nginx(authority) }
         for node in plan.nodes {
-            files += try layout.node(node, membership: membership, firstUsers: node.role == .replicant ? nil : users)
+            let isFounder = node.role != .replicant
+            files += try layout.node(
+                node, membership: membership, firstUsers: isFounder ? users : nil, isFounder: isFounder)
         }
         files += layout.publicCertificates(for: plan.nodes) { server.pair.certificates }
         if request.hasArchive {
             files.append(SetupFile("\(plan.nodes[0].label)/\(SetupFiles.archive)", NodeConfigurationText.archive.utf8))
         }
-        try SetupFiles.validate(files, of: plan.nodes)
+        let steps = NextSteps(plan, folder).afterCreating(until: server.pair.end, hasArchive: request.hasArchive)
+        return try write(files, layout, to: folder, warnings: server.warnings, steps: steps)
+    }
 
+    /// The import has the listeners, certificates and users that clients know, so the setup adds none.
+    private static func create(_ request: SetupRequest, from path: String) throws -> SetupReport {
+        try request.refuseOptions(
+            of: "--import",
+            except: ["--import", "--core", "--replicant", "--no-service", "--program", "--data-dir", "--node-port"])
+        let imported = try ImportedFolder(path)
+        let plan = try SetupPlan(request, imported: imported.summary)
+        try PlanCheck(plan: plan).run()
+        let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
+        try folder.requireUnused()
+        let layout = SetupFiles(plan: plan, imported: imported)
+        let membership = plan.isCluster ? Membership(authority: try PrivateAuthority(tag: plan.tag)) : nil
+        var files = [SetupFiles.gitignore]
+        var warnings = imported.warnings
+        if let membership {
+            files += SetupFiles.keys(of: membership.authority, cookie: membership.cookie)
+            files += imported.files.map { SetupFile("\(ImportedFolder.copy)/\($0.path)", $0.bytes, mode: $0.mode) }
+        } else if imported.summary.nodeNames.count > 1 {
+            warnings.append("The import is from a cluster, and this setup has one node. Name the nodes with --core.")
+        }
+        for node in plan.nodes {
+            files += try layout.node(node, membership: membership, firstUsers: nil, isFounder: node.role != .replicant)
+        }
+        return try write(files, layout, to: folder, warnings: warnings, steps: NextSteps(plan, folder).afterImporting())
+    }
+
+    private static func write(
+        _ files: [SetupFile], _ layout: SetupFiles, to folder: SetupFolder, warnings: [String],
+        steps: [SetupReport.Step]
+    ) throws -> SetupReport {
+        let plan = layout.plan
+        try layout.validate(files, of: plan.nodes)
         let report = SetupReport(
-            "Wrote \(folder.path): \(plan.summary).", plan, folder,
-            warnings: PlanCheck(plan: plan).warnings + server.warnings,
-            steps: NextSteps(plan, folder).afterCreating(until: server.pair.end, hasArchive: request.hasArchive))
-        files += [SetupFile("README.txt", report.text.utf8), try layout.stored()]
+            "Wrote \(folder.path): \(plan.summary).", plan, folder, warnings: PlanCheck(plan: plan).warnings + warnings,
+            steps: steps)
+        let files = files + [SetupFile("README.txt", report.text.utf8), try layout.stored()]
         try folder.create(files)
         return report.listing(files)
     }
@@ -71,12 +100,13 @@ package enum SetupRun {
         guard !nodes.isEmpty else { throw SetupError.usage("--core or --replicant is missing: the new node's host.") }
         try PlanCheck(plan: plan).run()
 
-        let layout = SetupFiles(plan: plan)
+        let imported = try plan.imported.map { _ in try ImportedFolder(folder[ImportedFolder.copy]) }
+        let layout = SetupFiles(plan: plan, imported: imported)
         let membership = Membership(
             authority: try authority(in: folder), cookie: try OpenSSL.read(folder[SetupFiles.cookie]))
-        var files = try nodes.flatMap { try layout.node($0, membership: membership, firstUsers: nil) }
+        var files = try nodes.flatMap { try layout.node($0, membership: membership, firstUsers: nil, isFounder: false) }
         var warnings = PlanCheck(plan: plan).warnings
-        if !plan.hasNginx {
+        if !plan.hasNginx, imported == nil {
             let server = try serverCertificate(request, plan, folder)
             files += layout.server(server.pair, roots: server.trusted, on: nodes)
             warnings += server.warnings
@@ -87,7 +117,7 @@ package enum SetupRun {
                     + "Otherwise \(loneCore.label) would create a second cluster if it lost its disk.")
         }
         files += try layout.publicCertificates(for: nodes) { try OpenSSL.read(folder["nginx/tls/server.pem"]) }
-        try SetupFiles.validate(files, of: nodes)
+        try layout.validate(files, of: nodes)
         let replaced = try nodeLists(layout, from: old, in: folder, warnings: &warnings)
         let previous = try folder.update(adding: files, replacing: replaced)
         return SetupReport(
@@ -138,6 +168,11 @@ package enum SetupRun {
         try request.refuseOptions(of: "renew", except: ["--name", "--drop-name", "--cert", "--key", "--ca"])
         let folder = try SetupFolder(request.folder ?? SetupRequest.defaultFolder)
         var plan = try load(folder)
+        guard plan.imported == nil else {
+            throw SetupError(
+                "This setup's listeners use the certificates of the import. Replace their files on each node, "
+                    + "and run: sluice ctl access reload")
+        }
         let oldNames = plan.names
         try plan.changeNames(request)
         try PlanCheck(plan: plan).run()

@@ -59,6 +59,14 @@ enum InstallScript {
             fi
             """#
         let dataFolder = "\n(umask 022 && install -d -o sluice -g sluice -m 700 $data)"
+        let importedFiles = #"""
+
+                install -d -m 755 /etc/sluice/certs /etc/sluice/rules/schemas
+                for file in certs/*; do [ ! -f "$file" ] || put sluice 600 "$file" "/etc/sluice/$file"; done
+                for file in *.yaml rules/schemas/*; do
+                    [ ! -f "$file" ] || [ "$file" = sluice.yaml ] || put root 644 "$file" "/etc/sluice/$file"
+                done
+            """#
         let hasOwnData = plan.ownDataDirectory != nil
         return #"""
             #!/bin/sh
@@ -77,8 +85,8 @@ enum InstallScript {
             fi
 
             put_certificates() {
-                for file in tls/*.key; do put sluice 600 "$file" "/etc/sluice/$file"; done
-                for file in tls/*.pem; do put root 644 "$file" "/etc/sluice/$file"; done
+                for file in tls/*.key; do [ ! -f "$file" ] || put sluice 600 "$file" "/etc/sluice/$file"; done
+                for file in tls/*.pem; do [ ! -f "$file" ] || put root 644 "$file" "/etc/sluice/$file"; done
             }
             # What an earlier run of Sluice has left, such as a trial of the package.
             report_leftovers() {
@@ -89,6 +97,7 @@ enum InstallScript {
                 [ ! -e $data/users.json ] || echo "Warning: the MQTT users in $data remain, and this setup adds none. See: sluice ctl users list"
                 [ ! -e $data/acl.json ] || echo "Warning: the access rules in $data remain, and this setup adds none. See: sluice ctl acl list"
                 [ ! -e $data/chains.json ] || echo "Warning: the dashboard's authenticators, authorizers and default permission in $data remain."
+                [ ! -e $data/applied-rules ] || echo "Warning: the dashboard's rules in $data remain, and this setup adds none."
                 for file in /etc/sluice/rules/*; do
                     [ ! -e "$file" ] || [ -e "rules/${file##*/}" ] ||
                         echo "Warning: $file remains, and its rules will run. If it is a demo rule, delete it."
@@ -152,7 +161,7 @@ enum InstallScript {
                 echo "$config is unchanged."
             else
                 report_leftovers >&2
-                for file in secrets/*; do put sluice 600 "$file" "/etc/sluice/$file"; done
+                for file in secrets/*; do [ ! -f "$file" ] || put sluice 600 "$file" "/etc/sluice/$file"; done\#(plan.imported == nil ? "" : importedFiles)
                 for file in rules/*; do [ ! -f "$file" ] || put root 644 "$file" "/etc/sluice/$file"; done
                 put root 644 sluice.yaml $config
             fi

@@ -12,19 +12,23 @@ struct NodeConfigurationText {
     let node: SetupPlan.Node
     /// Whether the node may create the cluster, and so brings its first users and access rules.
     let hasFirstUsers: Bool
+    /// Has the sections after `node` and `cluster`.
+    let imported: ImportedFolder?
 
     /// The first line, by which `install.sh` knows a file that it has installed.
     var mark: String { "\(BrokerConfiguration.setupMark) for \(node.name), setup \(plan.tag)." }
 
     var text: String {
+        let own =
+            imported.map { [$0.sections(hasSeeds: hasFirstUsers)] }
+            ?? [plan.hasNginx ? proxiedListeners : publicListeners, dashboard, access, rest]
         let sections = [
             """
             \(mark)
             # Paths are relative to this file. A change needs a restart. All keys: sluice config reference
-            """, nodeSection, plan.isCluster ? cluster : nil, plan.hasNginx ? proxiedListeners : publicListeners,
-            dashboard, access, rest,
+            """, nodeSection, plan.isCluster ? cluster : nil,
         ]
-        return sections.compactMap { $0 }.joined(separator: "\n\n") + "\n"
+        return (sections.compactMap { $0 } + own).joined(separator: "\n\n") + "\n"
     }
 
     private var nodeSection: String {
@@ -62,7 +66,7 @@ struct NodeConfigurationText {
         """
           static:
             seeds:
-        \(plan.cores.map { "      - \"\($0.label)@\($0.host.with(port: plan.ports.link))\"" }.joined(separator: "\n"))
+        \(plan.cores.map { "      - \"\($0.name.prefix { $0 != "@" })@\($0.host.with(port: plan.ports.link))\"" }.joined(separator: "\n"))
           expected_cores: \(plan.cores.count)
         """
     }
