@@ -196,6 +196,19 @@ struct TransformationTests {
         #expect(found.count == 1 && found[0].contains("a transformation needs feature level 9"), "\(found)")
     }
 
+    @Test func `without its schema, a committed transformation fails its messages`() throws {
+        let files = sources([file("payload_decoder: {type: protobuf, schema: gone}, payload_encoder: {type: json}")])
+        let set = RuleFileSet(sources: files, accepted: ["transformation:t1"], isFromAPI: true)
+        let loaded = RuleFileLoader.load([set], RuleFileLoader.LoadOptions(environment: Environment(variables: [:])))
+        #expect(Array(loaded.broken.keys) == ["transformation:t1"])
+        let trial = try #require(TransformationTrial(of: "t1", in: loaded.definition))
+        let input = try #require(YAMLParser.parse(SourceFile(name: "input", text: "{topic: t}")).documents.first)
+        let failure = #expect(throws: TransformationTrial.Failure.self) {
+            try trial.dryRun(input, in: EvaluationContext(node: "n"))
+        }
+        #expect(failure?.description.hasSuffix("the schema or its message type no longer exists") == true)
+    }
+
     @Test func `the files decide the order, whichever node owns a transformation`() {
         let files = sources([file("", "", "")])
         let sets = [["t1", "t3"], ["t2"]].map {

@@ -11,6 +11,8 @@ package final class MessageTransformation: Sendable {
         case auto
         case json
         case binary(any PayloadCodec)
+        /// Its schema has left another owner's files. Messages fail, since they must not pass unchanged.
+        case unavailable
 
         func isSame(as other: Format) -> Bool {
             switch (self, other) {

@@ -34,6 +34,7 @@ package final class TransformationRun: EventColumns {
 
     private static let retain = Column("retain")
     private static let userProperty = Column("user_property")
+    private static let missingSchema = PayloadFault("the schema or its message type no longer exists")
 
     package let present: [Column] = []
     package var limits = Limits()
@@ -122,6 +123,7 @@ package final class TransformationRun: EventColumns {
         do throws(EvaluationError) {
             switch format {
             case .none, .auto: break
+            case .unavailable: throw .decodePayload(Self.missingSchema)
             case .json: fields.payload = try JSON.decode(fields.payload.bytes, in: context.arena)
             case .binary(let codec): fields.payload = try codec.decode(fields.payload.bytes, in: context.arena)
             }
@@ -137,6 +139,7 @@ package final class TransformationRun: EventColumns {
                 if isLast, value.kind != .object, value.kind != .array {
                     fields.payload = try value.text(in: arena, style: .exact)
                 }
+            case .unavailable: throw .encodePayload(Self.missingSchema)
             case .json:
                 arena.scratch.removeAll()
                 try JSON.append(value, to: arena.scratch, undefinedAs: .null, keepsBytes: true, limit: arena.limit)

@@ -192,6 +192,25 @@ def test_objects_of_the_api_stay_editable(imported, sluice, faulty_receiver, cli
     assert receiver.seen[0].headers["Authorization"] == "Bearer t0p"
 
 
+def test_transformations_stay_editable_and_in_their_order(imported, sluice, client):
+    def appending(name: str, value: str) -> str:
+        operation = f'{{key = payload, value = "concat(payload, {value})"}}'
+        return f"{{name = {name}, topics = t, failure_action = drop, operations = [{operation}]}}"
+
+    listed = [("z", "'z'"), ("host", "getenv('SITE')"), ("b", "'b'"), ("a", "'a'")]
+    configuration = f"message_transformation.transformations = [{', '.join(appending(*each) for each in listed)}]"
+    node = imported(configuration, "--editable", "--allow-anonymous", emqx_app=[api_key("backend")]).start(
+        sluice, free_port()
+    )
+    api, reader = key(node), client(node)
+    shown = [(each["name"], each["origin"] == "API") for each in api.get("message_transformations")]
+    assert shown == [("z", False), ("host", False), ("b", True), ("a", True)]
+    api.delete("message_transformations/transformation/a")
+    reader.subscribe("t")
+    api.publish("t", "-")
+    assert reader.message().payload == b"-zb"
+
+
 def test_what_the_api_may_not_have_stays_in_files(imported, sluice, certificates):
     certificate, private = (json.dumps((certificates / name).read_text()) for name in ("server.pem", "server.key"))
     configuration = f"""

@@ -29,7 +29,7 @@ struct RuleSeed {
         guard documents.count == RuleIndex.definitions(sources).count else {
             throw ControlError(
                 .rejected,
-                "seed.rules: \(path) may have only rules, actions, connectors and sources\nNext: move the rest to a rule file"
+                "seed.rules: \(path) may have only rules, actions, connectors, sources and transformations\nNext: move the rest to a rule file"
             )
         }
         var objects = APIRuleSet(RuleCatalog(state, reusing: nil))

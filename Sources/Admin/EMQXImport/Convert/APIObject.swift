@@ -20,7 +20,7 @@ struct APIObject {
 
     private static let editableRoots = [
         "rule_engine.rules.", "connectors.", "actions.", "sources.", "bridges.", "authentication.",
-        "authorization.sources.",
+        "authorization.sources.", "message_transformation.transformations.",
     ]
 
     /// A secret that is masked, binary or looks like a reference stays in its file, which the API's objects cannot use.

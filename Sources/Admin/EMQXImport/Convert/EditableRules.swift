@@ -2,7 +2,7 @@ import ConfigSchema
 import EMQXSyntax
 import RuleFiles
 
-/// Moves the rules, actions, connectors and sources that the API could have created to the file of `seed.rules`.
+/// Moves the rules, actions, connectors, sources and transformations that the API could have created to the file of `seed.rules`.
 struct EditableRules {
     let context: ImportContext
 
@@ -11,7 +11,7 @@ struct EditableRules {
     func move(_ objects: [RuleObject]) -> [RuleObject] {
         var forms: [String: APIObject] = [:]
         let embedded = objects.map { object in
-            guard [.connectors, .actions, .sources, .rules].contains(object.kind) else { return object }
+            guard object.kind != .schemas, object.kind != .validations else { return object }
             var copy = object
             let form = APIObject(object.value, certificates: .underCerts, context)
             (forms[object.id], copy.value) = (form, form.value)
@@ -67,6 +67,13 @@ struct EditableRules {
     {
         let ids = Set(objects.map(\.id))
         var (staying, count) = (refused, -1)
+        // Those of files run before those of the API.
+        let transformations = objects.filter { $0.kind == .transformations }
+        if let last = transformations.lastIndex(where: { refused[$0.id] != nil }) {
+            for object in transformations[..<last] where staying[object.id] == nil {
+                staying[object.id] = "It must run before \(transformations[last].name), which stays there too."
+            }
+        }
         while staying.count != count {
             count = staying.count
             for object in objects {

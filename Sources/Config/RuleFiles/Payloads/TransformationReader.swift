@@ -5,7 +5,7 @@ import RuleEngine
 struct TransformationReader: StageReader {
     private typealias Fields = TransformationFields
 
-    /// Nil if it has errors.
+    /// Nil if it has errors, other than a missing schema.
     private(set) var definition: TransformationDefinition?
     private var context: ReadContext
     private let version: RuleVersion
@@ -34,10 +34,11 @@ struct TransformationReader: StageReader {
 
     private mutating func read(_ values: ConfigValues, name: String) -> MessageTransformation? {
         let operations = values[Fields.operations].compactMap { operation($0) }
+        guard context.errorCount == 0 else { return nil }
         let hasCodec = values.isSet(Fields.decoder) || values.isSet(Fields.encoder)
         let fallback: MessageTransformation.Format = !hasCodec && Self.needsMembers(operations) ? .auto : .none
-        let decoder = values[Fields.decoder].flatMap { format($0) } ?? fallback
-        let encoder = values[Fields.encoder].flatMap { format($0) } ?? fallback
+        let decoder = values[Fields.decoder].map { format($0) ?? .unavailable } ?? fallback
+        let encoder = values[Fields.encoder].map { format($0) ?? .unavailable } ?? fallback
         if let node = values.node(Fields.decoder), !values.isSet(Fields.encoder),
             values[Fields.decoder]?[CodecFields.type] != CodecFields.Kind.none,
             !operations.contains(where: { $0.target == .payload(keys: []) })
@@ -47,7 +48,6 @@ struct TransformationReader: StageReader {
                     .conflict, "the payload stays decoded, so messages fail unless a later transformation encodes it",
                     hint: "add payload_encoder"))
         }
-        guard context.errorCount == 0 else { return nil }
         let written = values.node.removing(PayloadFields.description.name).rest.canonicalJSON
         do throws(EvaluationError) {
             return try MessageTransformation(

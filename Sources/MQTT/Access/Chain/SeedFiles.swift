@@ -23,6 +23,7 @@ package struct SeedFiles: Sendable {
         accounts = file("accounts", "An `accounts.json` with the administrators and API keys.")
         bans = file("banned", "A `banned.json` with the bans.")
         chains = file("chains", "A `chains.json` with authenticators and authorizers that the API can edit.")
-        rules = file("rules", "A rule file with rules, actions, connectors and sources that the API can edit.")
+        rules = file(
+            "rules", "A rule file with rules, actions, connectors, sources and transformations that the API can edit.")
     }
 }
