@@ -34,7 +34,8 @@ struct TransformationTests {
     }
 
     @Test(arguments: [
-        ("clientid", "c1"), ("username", "''"), ("payload.none", "''"), ("timestamp", "1767225600000"),
+        ("clientid", "c1"), ("username", "''"), ("payload.none", "null"), ("concat('a', payload.none)", "a"),
+        ("timestamp", "1767225600000"),
         ("payload.温度", "21.5"), ("payload.o", "{k: 1}"), ("client_attrs.site", "north"), ("user_property.a.b", "c"),
         ("true", "true"), ("+5", "5"), ("'a b'", "a b"), ("[qos, retain]", "[1, false]"),
         ("concat([topic, '/', payload.n, payload.s])", "t/1/7文本"), ("nth(3, tokens(topic, '/'))", "''"),
@@ -127,6 +128,18 @@ struct TransformationTests {
         #expect(outcome(file("\(operations), \(check)")) == [])
     }
 
+    @Test func `a deletion gets its flag and its user properties, but no topic from its payload`() {
+        let input = "{topic: t/1, retain: true, user_properties: {who: admin, what: forged}}"
+        let operations = """
+            operations: [{key: user_property.who, value: clientid}, {key: user_property.what, value: payload.a}, \
+            {key: retain, value: false}]
+            """
+        let check = test("{published: {retain: false, user_properties: {who: test, what: ''}}}", input: input)
+        #expect(outcome(file("\(operations), \(check)")) == [])
+        let failing = test("{error: transformation_failed}", input: input)
+        #expect(outcome(file("\(set("topic", "coalesce(payload.site, 'unknown')")), \(failing)")) == [])
+    }
+
     @Test func `protobuf is read by its schema or by the topic's declaration`() {
         let schema = """
             schema_registry:
@@ -182,9 +195,10 @@ struct TransformationTests {
         #expect(found.count == 1 && found[0].hasPrefix("r1.yaml:4:") && found[0].contains(message), "\(found)")
     }
 
-    @Test func `version 1 has EMQX's booleans, and only warns of an unknown variable`() {
-        let check = test("{published: {payload: {ok: 'true'}}}", input: "{payload: {}}")
-        #expect(outcome(file("\(set("payload.ok", "true")), \(check)", version: 1)) == [])
+    @Test func `version 1 has EMQX's booleans and nulls, and only warns of an unknown variable`() {
+        let operations = "operations: [{key: payload.ok, value: true}, {key: payload.n, value: payload.n}]"
+        let check = test("{published: {payload: {ok: 'true', n: ''}}}", input: "{payload: {n: null}}")
+        #expect(outcome(file("\(operations), \(check)", version: 1)) == [])
         let loaded = load(file(set("topic", "missing.name"), version: 1))
         #expect(loaded.isValid && problems(loaded).count == 1)
     }
@@ -210,12 +224,14 @@ struct TransformationTests {
     }
 
     @Test func `the files decide the order, whichever node owns a transformation`() {
-        let files = sources([file("", "", "")])
-        let sets = [["t1", "t3"], ["t2"]].map {
-            RuleFileSet(sources: files, accepted: Set($0.map { "transformation:\($0)" }))
+        let line = ["z", "b", "m"].map { "{name: \($0), topics: t, failure_action: drop}" }.joined(separator: ", ")
+        let text = "message_transformation: {transformations: [\(line)]}"
+        let sets = [("/b/r.yaml", ["z", "m"]), ("/a/r.yaml", ["b"])].map { path, owned in
+            RuleFileSet(
+                sources: [SourceFile(name: path, text: text)], accepted: Set(owned.map { "transformation:\($0)" }))
         }
         let loaded = RuleFileLoader.load(sets, RuleFileLoader.LoadOptions(environment: Environment(variables: [:])))
-        #expect(loaded.definition.transformations.map(\.name) == ["t1", "t2", "t3"])
+        #expect(loaded.definition.transformations.map(\.name) == ["z", "b", "m"])
         let swapped = file("", "").replacing("t1", with: "t0").replacing("t2", with: "t1").replacing("t0", with: "t2")
         #expect(load(swapped).definition.hash != load(file("", "")).definition.hash)
     }

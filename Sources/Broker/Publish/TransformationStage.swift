@@ -101,8 +101,7 @@ final class TransformationStage {
         let isSamePayload =
             payload.baseAddress == original.payload.baseAddress && payload.count == original.payload.count
         buffer.append(fields.topic)
-        appendProperties(
-            of: original, setting: fields.userProperties, payload: isSamePayload ? nil : payload, to: buffer)
+        appendProperties(of: original, fields, payload: isSamePayload ? nil : payload, to: buffer)
         let payloadStart = buffer.count
         if !isSamePayload { buffer.append(payload) }
 
@@ -126,8 +125,9 @@ final class TransformationStage {
     /// The user properties that are not set keep their order and their repeats. [MQTT-3.3.2-18]
     /// - Parameter payload: nil if it is unchanged.
     private func appendProperties(
-        of original: MessageView, setting set: Value, payload: Bytes?, to buffer: OutputBuffer
+        of original: MessageView, _ fields: TransformationRun.Fields, payload: Bytes?, to buffer: OutputBuffer
     ) {
+        let set = fields.userProperties
         PublishView.forEach(original.properties) { identifier, bytes in
             switch PropertyIdentifier(rawValue: identifier) {
             case .userProperty:
@@ -135,6 +135,7 @@ final class TransformationStage {
                 guard set.member(name).isUndefined else { return }
             // A subscriber may refuse a payload that is declared as UTF-8 and is not. [MQTT-3.3.2.3.2]
             case .payloadFormatIndicator: guard payload.map(PayloadEncoding.isUTF8) ?? true else { return }
+            case .contentType: guard !fields.isConverted else { return }
             default: break
             }
             buffer.append(bytes)

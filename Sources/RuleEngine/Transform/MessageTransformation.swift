@@ -65,6 +65,7 @@ package final class MessageTransformation: Sendable {
         /// The property's name, or the keys into the payload; an array of strings.
         let keys: Value
         let evaluate: Evaluator
+        let readsPayload: Bool
     }
 
     package enum LogLevel: String, Sendable, CaseIterable { case error, warning, notice, info, debug, none }
@@ -132,6 +133,7 @@ package final class MessageTransformation: Sendable {
             case .payload(let keys): (.payload, keys)
             }
         let texts = try literals.value(.array(keys.map { .string(Array($0.utf8)) }))
-        return Step(field: field, keys: texts, evaluate: operation.value.evaluate)
+        let readsPayload = operation.value.variables.contains { VariformExpression.path(of: $0)[0] == "payload" }
+        return Step(field: field, keys: texts, evaluate: operation.value.evaluate, readsPayload: readsPayload)
     }
 }

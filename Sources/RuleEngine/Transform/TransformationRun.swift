@@ -11,6 +11,8 @@ package final class TransformationRun: EventColumns {
         package var payload: Value
         package var qos: UInt8
         package var isRetained: Bool
+        /// Whether the payload has left the format that it was published in.
+        package fileprivate(set) var isConverted = false
         /// An object of the user properties that have been set.
         package fileprivate(set) var userProperties = Value.emptyObject
 
@@ -84,10 +86,13 @@ package final class TransformationRun: EventColumns {
         let (topic, payload) = (fields.topic, fields.payload)
         let decoder = isDeletion ? .none : format(transformation.decoder, of: transformation, otherwise: .json)
         try decode(as: decoder, allowsDecoded: transformation.decoder.isSame(as: .auto))
-        for index in transformation.steps.indices where !isDeletion || transformation.steps[index].field == .topic {
+        for index in transformation.steps.indices {
             do throws(EvaluationError) {
-                if index == 0 || isDeletion { try context.frame.begin(self, slotCount: 0) }
-                try perform(transformation.steps[index])
+                if index == 0 { try context.frame.begin(self, slotCount: 0) }
+                let step = transformation.steps[index]
+                if let value = try isDeletion ? valueInDeletion(of: step) : step.evaluate(context.frame) {
+                    try set(step, to: value)
+                }
             } catch {
                 throw PayloadFault("cannot set \(transformation.operations[index].key): \(error.explanation)")
             }
@@ -98,6 +103,7 @@ package final class TransformationRun: EventColumns {
             transformation.encoder, of: transformation, otherwise: decoder.isSame(as: .none) ? .json : decoder)
         if transformation.setsPayload || !payload.isText || !decoder.isSame(as: encoder) {
             try encode(as: encoder, isLast: isLast)
+            if !decoder.isSame(as: encoder), !decoder.isSame(as: .none) { fields.isConverted = true }
         } else {
             fields.payload = payload
         }
@@ -157,8 +163,15 @@ package final class TransformationRun: EventColumns {
 
     // MARK: Operations
 
-    private func perform(_ step: MessageTransformation.Step) throws(EvaluationError) {
-        let value = try step.evaluate(context.frame)
+    /// A deletion has no payload to change or to read. Its publisher must not choose a user property that is set for others.
+    private func valueInDeletion(of step: MessageTransformation.Step) throws(EvaluationError) -> Value? {
+        guard step.field != .payload else { return nil }
+        guard step.readsPayload else { return try step.evaluate(context.frame) }
+        guard step.field != .topic else { throw Self.invalid("an empty retained message has no payload to read") }
+        return step.field == .userProperty ? .emptyString : nil
+    }
+
+    private func set(_ step: MessageTransformation.Step, to value: Value) throws(EvaluationError) {
         switch step.field {
         case .payload:
             try context.frame.take(value)
@@ -182,7 +195,7 @@ package final class TransformationRun: EventColumns {
         throws(EvaluationError) -> Value
     {
         guard let key = keys.first?.bytes else { return value }
-        guard parent.kind == .object || parent.isUndefined else {
+        guard parent.kind == .object || parent.isMissing else {
             throw Self.invalid("its parent is of the type \(parent.kind), not an object")
         }
         let child = try setting(keys.dropFirst(), of: parent.member(key), to: value)

@@ -3,10 +3,11 @@ import Buffers
 /// A compiled expression of a client attribute or a message transformation. Immutable, and shared by all threads.
 /// [EMQX variform]
 package final class VariformExpression: Sendable {
-    package enum Purpose: Sendable {
+    package enum Purpose: Sendable, Equatable {
         /// It has no clock, randomness or environment.
         case clientAttribute
-        case transformation
+        /// In version 1, as in EMQX, a sole boolean is text, and a sole variable that is null is the empty text.
+        case transformation(RuleVersion)
     }
 
     /// The variables that it reads, as they are written. Its user decides which names are valid.
@@ -21,7 +22,7 @@ package final class VariformExpression: Sendable {
         let syntax = try VariformSyntax(parsing: text)
         variables = syntax.parts.compactMap { if case .variable(let name) = $0 { name } else { nil } }
         functions = Set(syntax.parts.compactMap { if case .call(let name, _) = $0 { name } else { nil } })
-        evaluate = try VariformCompiler(purpose: purpose, literals: literals).compile(syntax)
+        evaluate = try VariformCompiler(purpose: purpose, literals: literals).compileWhole(syntax)
     }
 
     /// The keys that lead to a variable's value. The name of a user property or an attribute may contain dots.
@@ -59,12 +60,22 @@ private struct VariformCompiler {
     let purpose: VariformExpression.Purpose
     let literals: LiteralPool
 
-    func compile(_ syntax: VariformSyntax) throws(VariformError) -> Evaluator {
+    func compileWhole(_ syntax: VariformSyntax) throws(VariformError) -> Evaluator {
+        guard case .transformation(let version) = purpose else { return try compile(syntax) }
+        switch syntax {
+        case .literal(.boolean(let flag)) where version < .v2:
+            return try compile(.literal(.string(Array("\(flag)".utf8))))
+        case .variable(let name) where version >= .v2: return try variable(name, null: .null)
+        default: return try compile(syntax)
+        }
+    }
+
+    private func compile(_ syntax: VariformSyntax) throws(VariformError) -> Evaluator {
         switch syntax {
         case .literal(let stored):
             let value = try literal(stored)
             return { _ in value }
-        case .variable(let name): return try variable(name)
+        case .variable(let name): return try variable(name, null: .emptyString)
         case .array(let items):
             let items = try items.map(compile)
             return { frame throws(EvaluationError) in .array(try Self.values(of: items, frame)) }
@@ -82,8 +93,8 @@ private struct VariformCompiler {
         do { return try literals.value(stored) } catch { throw VariformError(error.explanation) }
     }
 
-    /// As in EMQX, null reads as the empty text.
-    private func variable(_ name: String) throws(VariformError) -> Evaluator {
+    /// - Parameter null: what null reads as.
+    private func variable(_ name: String, null: Value) throws(VariformError) -> Evaluator {
         let path = VariformExpression.path(of: name)
         let column = Column(path[0])
         let keys = try path.dropFirst().map { key throws(VariformError) in try literal(.string(Array(key.utf8))) }
@@ -92,7 +103,7 @@ private struct VariformCompiler {
             var value = try frame.column(column)
             for key in keys { value = value.member(key.bytes) }
             guard !value.isUndefined else { throw missing }
-            return value.kind == .null ? .emptyString : value
+            return value.kind == .null ? null : value
         }
     }
 

@@ -48,12 +48,12 @@ enum VariformFunctions {
         let wrongCount = VariformError("\(name) does not take \(count.counting("argument"))")
         guard !conditions.contains(name) else { throw wrongCount }
         // An attribute stays unset if its part is missing. An empty part would give several clients the same one.
-        let function = name == "nth" && purpose == .transformation ? nthOrEmpty : all[name]
+        let function = name == "nth" && purpose != .clientAttribute ? nthOrEmpty : all[name]
         guard let function else {
             let hint = Suggestion.hint(for: name, among: all.keys.sorted() + conditions).map { "; \($0)" }
             throw VariformError("\"\(name)\" is not a function\(hint ?? "")")
         }
-        guard function.isPure || purpose == .transformation else {
+        guard function.isPure || purpose != .clientAttribute else {
             throw VariformError("\(name) is available only in transformations")
         }
         guard function.takes(count) else { throw wrongCount }

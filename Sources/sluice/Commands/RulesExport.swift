@@ -30,7 +30,23 @@ extension Rules {
 
         func run(on node: NodeSession) throws {
             if let to { return try write(to: to, on: node) }
-            try node.show(RuleOperations.export, Empty()) { Self.concatenated($0) }
+            try node.show(RuleOperations.export, Empty()) { files in
+                let text = Self.concatenated(files)
+                try warnOfOtherOrder(in: [SourceFile(name: "", text: text)], on: node)
+                return text
+            }
+        }
+
+        /// Files cannot tell that the API's transformations run last, nor one file what the names of several did.
+        private func warnOfOtherOrder(in sources: [SourceFile], on node: NodeSession) throws {
+            let written = TransformationPlace.all(in: RuleDocuments(sources)).sorted { $0.value < $1.value }.map(\.key)
+            guard written.count > 1 else { return }
+            let running = try node.client.run(TransformationOperations.list, Empty()).map(\.name).filter(
+                written.contains)
+            guard running != written else { return }
+            Problems.print(
+                line: "The exported transformations would run in another order.\n"
+                    + "Next: move them into this order before you use the export: \(running.joined(separator: ", "))")
         }
 
         private static func concatenated(_ files: [RuleOperations.File]) -> String {
@@ -56,6 +72,9 @@ extension Rules {
             }
             let results = try writer.write(layout)
             try node.print(results, text: results.lines(or: "No rules come from a node's files.", \.line))
+            try warnOfOtherOrder(
+                in: layout.files.filter { $0.definitions != nil }.map { SourceFile(name: $0.path, bytes: $0.bytes) },
+                on: node)
             if files.count < committed.count {
                 Problems.print(line: "Applied rules and those of the API need no files; --all writes them too.")
             }

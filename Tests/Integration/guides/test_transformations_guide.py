@@ -12,5 +12,5 @@ def test_the_files_pass_their_tests_without_a_warning(tmp_path):
     assert len(files) == PAGE.count("```yaml")
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    assert "3 passed, 0 failed" in run_sluice("rules", "test", str(tmp_path)).stdout
-    assert "2 transformations in 2 files: no errors\n" in run_sluice("rules", "check", str(tmp_path)).stdout
+    assert "6 passed, 0 failed" in run_sluice("rules", "test", str(tmp_path)).stdout
+    assert "4 transformations in 3 files: no errors\n" in run_sluice("rules", "check", str(tmp_path)).stdout

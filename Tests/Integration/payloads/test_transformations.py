@@ -10,7 +10,7 @@ from support.broker import free_port
 from support.mqtt import PUBACK, PUBREC, Client, Will, unique
 from support.waiting import wait_for
 
-FORMAT, SESSION_EXPIRY, WILL_DELAY, USER_PROPERTY = 0x01, 0x11, 0x18, 0x26
+FORMAT, CONTENT_TYPE, SESSION_EXPIRY, WILL_DELAY, USER_PROPERTY = 0x01, 0x03, 0x11, 0x18, 0x26
 FAILED, INVALID = 0x83, 0x99
 MOUNTED_PORT = free_port()
 STAMP = {"payload.by": "clientid", "payload.runs": "concat(coalesce(payload.runs, ''), 'x')"}
@@ -153,7 +153,11 @@ def test_a_will_that_outlives_its_node_stays_in_the_mountpoint(sluice, client):
 
 def test_properties_keep_their_order_and_no_binary_payload_is_declared_as_text(connect):
     reader, sender = connect("pack/a"), connect()
-    sent = {FORMAT: 1, USER_PROPERTY: [("z", "1"), ("b", "forged"), ("z", "2"), ("b", "forged too")]}
+    sent = {
+        FORMAT: 1,
+        CONTENT_TYPE: "application/json",
+        USER_PROPERTY: [("z", "1"), ("b", "forged"), ("z", "2"), ("b", "forged too")],
+    }
     sender.publish("pack/a", b'{"a":1}', qos=1, properties=sent)
     message = reader.message()
     assert message.payload == bytes.fromhex("a1616101")
@@ -175,7 +179,7 @@ def test_a_failure_follows_its_action_and_is_counted_and_traced(broker, connect)
 
     assert sender.publish("lenient/a", b"[]", qos=1) == 0
     assert {each.topic: each.payload for each in watcher.receive(2)}["lenient/a"] == b"[]"
-    assert broker.api.post("publish", {"topic": "harsh/a", "payload": "x"}, 400)["reason_code"]
+    assert broker.api.post("publish", {"topic": "harsh/a", "payload": "x"}, 400)["reason_code"] == INVALID
     sender.send(sender.publish_packet("harsh/a", b"x", qos=1, identifier=1))
     assert (sender.wait_closed()[0], sender.replies[(PUBACK, 1)][0]) == (FAILED, FAILED)
     assert [received(watcher)["action"] for _ in range(2)] == ["reject", "disconnect"]
@@ -189,7 +193,7 @@ def test_a_failure_follows_its_action_and_is_counted_and_traced(broker, connect)
     assert steps[1]["subject"] == "transformation:stamp"
 
 
-def test_the_api_edits_orders_and_counts_the_transformations_of_a_cluster(cluster, client):
+def test_the_api_edits_orders_and_counts_the_transformations_of_a_cluster(cluster, client, tmp_path):
     def suffix(title: str, **keys) -> dict:
         return transformation(title, {"payload": f"concat(payload, '{title}')"}, topics=["t"], **keys)
 
@@ -201,26 +205,31 @@ def test_the_api_edits_orders_and_counts_the_transformations_of_a_cluster(cluste
     def active(node) -> list[str]:
         return [each["id"] for each in node.ask("payloads list")["payloads"]]
 
-    first, second = serve_cluster(cluster, rules=document(suffix("f")))[:2]
+    first, second = serve_cluster(cluster, rules=document(suffix("z"), suffix("f")))[:2]
     api, sender, reader = first.api, client(first, version=5), subscribed(client(second, version=5), "t")
     created = [
         api.post(ROUTES, suffix(title, version=version), 201) for title, version in [("c", 2), ("a", 1), ("b", 2)]
     ]
-    assert created[0]["payload_decoder"] == {"type": "none"} and result() == b"fcab"
+    assert created[0]["payload_decoder"] == {"type": "none"} and result() == b"zfcab"
     assert api.error("POST", ROUTES, suffix("a")) == (400, "ALREADY_EXISTS")
     assert api.error("PUT", ROUTES, suffix("x")) == (404, "NOT_FOUND")
     assert api.error("PUT", ROUTES, suffix("f")) == (409, "MANAGED_BY_FILE")
-    assert api.error("POST", ROUTES, transformation("e", {"topic": "getenv('A')"}))[0] == 400
+    (problem,) = api.post(ROUTES, transformation("e", {"qos": "1", "topic": "getenv('A')"}), 400)["problems"]
+    assert (problem["name"], problem["path"]) == ("e", ["operations", "1", "value"])
+    assert (
+        "this order before you use the export: z, f, c, a, b"
+        in archive.command(first, "rules", "export", "--all", "--to", str(tmp_path)).stderr
+    )
     assert api.role("viewer").get(f"{ROUTES}/transformation/c") == created[0] == api.put(ROUTES, created[0])
 
-    refusal = api.post(f"{ROUTES}/reorder", {"order": list("faax")}, 400)
+    refusal = api.post(f"{ROUTES}/reorder", {"order": list("zfaax")}, 400)
     assert [refusal[key] for key in ("not_found", "duplicated", "not_reordered")] == [["x"], ["a"], ["b", "c"]]
-    api.post(f"{ROUTES}/reorder", {"order": list("afbc")}, 409)
-    api.post(f"{ROUTES}/reorder", {"order": list("fabc")}, 204)
-    assert result() == b"fabc" and [each["name"] for each in api.get(ROUTES)] == list("fabc")
+    api.post(f"{ROUTES}/reorder", {"order": list("zafbc")}, 409)
+    api.post(f"{ROUTES}/reorder", {"order": list("zfabc")}, 204)
+    assert result() == b"zfabc" and [each["name"] for each in api.get(ROUTES)] == list("zfabc")
     api.post(f"{ROUTES}/transformation/b/enable/false", None, 204)
     api.delete(f"{ROUTES}/transformation/c")
-    assert result() == b"fa"
+    assert result() == b"zfa"
 
     metrics = f"{ROUTES}/transformation/a/metrics"
     counted = second.api.get(metrics)

@@ -42,7 +42,8 @@ package enum TransformationOperations {
 
     package static let dryRun = ControlOperation<DryRun, JSONValue>.query("transformations.dry-run", .administer) {
         plane, _, request in
-        var draft = RuleObjectDocument(.transformation, name: "dryrun", value: request.transformation)
+        let name = request.transformation["name"]?.string ?? "draft"
+        var draft = RuleObjectDocument(.transformation, name: name, value: request.transformation)
         try draft.takeVersion(orThatOf: nil)
         draft.value["origin"] = nil
         guard let trial = TransformationTrial(of: draft.name, in: try plane.rules.editor.compile(drafts: [draft]))

@@ -29,10 +29,11 @@ package struct FieldProblem: Sendable {
 
     /// The first errors, each with the path that its position has in its source.
     package static func all(in problems: [ConfigProblem]) -> [FieldProblem] {
-        var roots: [String: YAMLNode] = [:]
+        var documents: [String: [YAMLNode]] = [:]
         return problems.filter { $0.severity == .error }.prefix(maxListed).map { problem in
-            if roots[problem.file] == nil { roots[problem.file] = YAMLParser.parse(problem.source).documents.first }
-            return FieldProblem(problem, at: Place(of: problem, in: roots[problem.file]))
+            if documents[problem.file] == nil { documents[problem.file] = YAMLParser.parse(problem.source).documents }
+            let root = documents[problem.file]?.last { $0.start <= problem.position }
+            return FieldProblem(problem, at: Place(of: problem, in: root))
         }
     }
 
@@ -96,14 +97,20 @@ package struct FieldProblem: Sendable {
                 node = child.value
             }
             isMapping = node.kind == .mapping
-            takeObject()
+            takeObject(of: root)
             // A block mapping has the position of its first key.
             guard beginsMapping, problem.code != .unknownKey, !path.isEmpty else { return }
             path.removeLast()
             isMapping = true
         }
 
-        private mutating func takeObject() {
+        private mutating func takeObject(of root: YAMLNode?) {
+            if path.count >= 3, path[1] == "transformations", let index = Int(path[2]),
+                let name = root?[path[0]]?[path[1]]?.items?[index]["name"]?.text
+            {
+                object = ObjectKey(kind: .transformation, name: name)
+                return path.removeFirst(3)
+            }
             guard let kind = RuleObjectDocument.Kind.allCases.first(where: { $0.root == path.first }) else { return }
             let depth = kind.typeNames.isEmpty ? 2 : 3
             guard path.count >= depth else { return }

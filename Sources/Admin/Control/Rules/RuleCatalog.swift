@@ -23,12 +23,15 @@ struct RuleCatalog: Sendable {
 
     /// By id.
     let entries: [String: Entry]
+    /// In the order in which they run.
+    let transformations: [Entry]
     private let parsed: [BlobID: [RuleObjectDocument]]
 
     /// - Parameter previous: its files are not parsed again.
     init(_ state: MetaState, reusing previous: RuleCatalog?) {
         var parsed: [BlobID: [RuleObjectDocument]] = [:]
         var entries: [String: Entry] = [:]
+        var places: [(id: String, place: TransformationPlace)] = []
         for (owner, bundle) in state.rules.bundles {
             for file in bundle.files {
                 let content = RuleFileContent(path: file.path, bytes: state.bytes(of: file) ?? [])
@@ -41,18 +44,18 @@ struct RuleCatalog: Sendable {
                     else { continue }
                     entries[document.id] = Entry(document: document, owned: owned)
                 }
+                for (index, document) in documents.filter({ $0.kind == .transformation }).enumerated()
+                where entries[document.id].map({ ($0.owned.owner, $0.owned.object.file) == (owner, file.path) }) == true
+                {
+                    let place = TransformationPlace(
+                        name: document.name, file: file.path, index: index, isFromAPI: owner == RuleOwner.api)
+                    places.append((document.id, place))
+                }
             }
         }
         self.entries = entries
         self.parsed = parsed
-    }
-
-    /// In the order in which they run.
-    var transformations: [Entry] {
-        func place(_ entry: Entry) -> (Int, String, Int) {
-            (entry.origin == nil ? 1 : 0, entry.owned.object.file, Int(entry.owned.object.line))
-        }
-        return entries.values.filter { $0.document.kind == .transformation }.sorted { place($0) < place($1) }
+        transformations = places.sorted { $0.place < $1.place }.compactMap { entries[$0.id] }
     }
 
     func entry(_ key: ObjectKey) throws(ControlError) -> Entry {

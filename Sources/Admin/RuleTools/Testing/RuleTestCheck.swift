@@ -53,7 +53,7 @@ struct RuleTestCheck {
                         : "it raised \(names.joined(separator: ", ")), expected \(node.kindInWords)")
             }
         } else if let error = seen.errors.first {
-            guard error.name == OfflineChecks.errorName else {
+            guard [OfflineChecks.errorName, OfflineTransformations.errorName].contains(error.name) else {
                 return fail(expect.node, "it raised \(error.name): \(error.explanation)")
             }
             let hint = "correct the input, or expect `error: \(error.name)`"

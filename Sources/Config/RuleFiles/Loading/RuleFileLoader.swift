@@ -180,8 +180,11 @@ package struct RuleFileLoader {
 
     private mutating func readValidationsAndTransformations() {
         result.definition.validations = read(.validation, as: ValidationReader.self).compactMap(\.validation)
-        result.definition.transformationDefinitions = read(.transformation, as: TransformationReader.self)
-            .compactMap(\.definition)
+        let places = TransformationPlace.all(in: documents)
+        result.definition.transformationDefinitions = read(.transformation, as: TransformationReader.self).compactMap {
+            guard let transformation = $0.transformation, let place = places[transformation.name] else { return nil }
+            return TransformationDefinition(transformation: transformation, isEnabled: $0.isEnabled, place: place)
+        }.sorted { $0.place < $1.place }
         problems += documents[.transformation].compactMap { options.olderNode?.problem("a transformation", at: $0.key) }
     }
 

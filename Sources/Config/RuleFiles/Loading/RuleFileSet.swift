@@ -143,7 +143,7 @@ extension RuleFileLoader {
             }
             for var own in definition.transformationDefinitions
             where set.accepted.contains(ResourceKind.transformation.id(own.transformation.name)) {
-                own.isFromAPI = set.isFromAPI
+                own.place.isFromAPI = set.isFromAPI
                 result.definition.transformationDefinitions.append(own)
             }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
@@ -156,7 +156,7 @@ extension RuleFileLoader {
             result.problems += loaded.problems
             result.files += loaded.files
         }
-        result.definition.transformationDefinitions.sort(by: TransformationDefinition.isOrdered)
+        result.definition.transformationDefinitions.sort { $0.place < $1.place }
         return result
     }
 }

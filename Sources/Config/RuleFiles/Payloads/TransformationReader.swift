@@ -6,7 +6,8 @@ struct TransformationReader: StageReader {
     private typealias Fields = TransformationFields
 
     /// Nil if it has errors, other than a missing schema.
-    private(set) var definition: TransformationDefinition?
+    private(set) var transformation: MessageTransformation?
+    private(set) var isEnabled = false
     private var context: ReadContext
     private let version: RuleVersion
     private let dependencies: RuleDependencies
@@ -23,11 +24,10 @@ struct TransformationReader: StageReader {
         self.isRestricted = isRestricted
         context = ReadContext(path: ResourceKind.transformation.path + [entry.name])
         guard let node = variables.resolve(entry.value.removing(Fields.tests.name).rest, &context),
-            let values = Fields.all.read(node, &context), let transformation = read(values, name: entry.name)
+            let values = Fields.all.read(node, &context)
         else { return }
-        definition = TransformationDefinition(
-            transformation: transformation, isEnabled: values[ValidationFields.enable],
-            origin: DefinitionOrigin(entry.key))
+        isEnabled = values[ValidationFields.enable]
+        transformation = read(values, name: entry.name)
     }
 
     var problems: [ConfigProblem] { context.problems }
@@ -85,17 +85,21 @@ struct TransformationReader: StageReader {
                     hint: "use topic, qos, retain, user_property.NAME, payload or payload.MEMBER", at: Fields.key))
             return nil
         }
-        return values.node(Fields.value).flatMap { expression($0) }.map { .init(key: key, target: target, value: $0) }
+        return values.node(Fields.value).flatMap { expression($0, of: key) }.map {
+            .init(key: key, target: target, value: $0)
+        }
     }
 
-    private mutating func expression(_ node: YAMLNode) -> VariformExpression? {
-        var text = node.text ?? ""
-        // EMQX has no boolean literals.
-        if version < .v2, Bool(text) != nil { text = "'\(text)'" }
+    private mutating func expression(_ node: YAMLNode, of key: String) -> VariformExpression? {
+        let text = node.text ?? ""
         let expression: VariformExpression
-        do { expression = try VariformExpression(text, for: .transformation) } catch {
-            let hint = text.hasSubstring("${") ? "write a variable without ${…}, as in concat(['a/', clientid])" : nil
-            context.report(node.problem(.badValue, "the expression is invalid: \(error)", hint: hint))
+        do { expression = try VariformExpression(text, for: .transformation(version)) } catch {
+            let hint =
+                text.hasSubstring("${")
+                ? "write a variable without ${…}, as in concat(['a/', clientid])"
+                : error.description.hasPrefix("expected the end")
+                    ? "expressions have no operators, and a text needs quotes" : nil
+            context.report(node.problem(.badValue, "the value of \(key) is invalid: \(error)", hint: hint))
             return nil
         }
         for name in expression.variables.map({ VariformExpression.path(of: $0)[0] })
