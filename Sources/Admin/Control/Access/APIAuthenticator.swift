@@ -20,6 +20,10 @@ package final class APIAuthenticator: Sendable {
     private let audit: AuditLog
     private let keys: Mutex<[APIKeyFile.Key]>
     private let attempts = Mutex(AttemptLimiter())
+    /// Chosen by the hash of the address. Password hashes are slow, so keys and tokens do not wait for them.
+    private let passwordLocks = InlineArray<64, Mutex<Void>> { _ in Mutex(()) }
+    private let secretLock = Mutex(())
+    private let verifiedPasswords = VerifiedPasswords(capacity: 1024)
     private let setupToken = Mutex<SetupToken?>(nil)
 
     init(_ settings: APISettings, accounts: AccountTable, audit: AuditLog) throws(ControlError) {
@@ -80,29 +84,38 @@ package final class APIAuthenticator: Sendable {
     func verify(setupToken text: String, from address: String) throws(Failure) {
         // Without a valid token there is nothing to guess, and unauthenticated clients must not fill the audit log.
         guard let token = setupToken.withLock({ $0 }), token.isValid else { throw .badSetupToken }
-        let limits = [(key: "setup \(address)", max: 10)]
-        guard attempts.withLock({ $0.take(limits, now: .now) }) else { throw .tooManyAttempts }
-        guard token.accepts(text) else {
+        guard try attempt([("setup \(address)", 10)], under: secretLock, { token.accepts(text) }) else {
             audit.record("setup", "", by: .anonymous(from: address), failure: ControlError(.unauthenticated, ""))
             throw .badSetupToken
         }
-        attempts.withLock { $0.refund(limits.map(\.key)) }
     }
 
     /// Blocks for the password hash.
     package func verify(_ name: String, password: String, from address: String) throws(Failure) -> Account {
-        // Counted in advance, so that parallel guesses count too.
         let limits = [
             (key: "user \(address) \(name.utf8.prefix(128).map { $0 })", max: 5), (key: "address \(address)", max: 30),
         ]
-        guard attempts.withLock({ $0.take(limits, now: .now) }) else { throw .tooManyAttempts }
-        guard let account = accounts.find(.user, name) else {
-            _ = Self.decoy.matches(Array(password.utf8))
-            throw .badPassword
+        let account = accounts.find(.user, name)
+        let isCorrect = try attempt(limits, under: passwordLocks[address.hashValue & 63]) {
+            account?.accepts(password: password, cache: verifiedPasswords) ?? Self.decoy.matches(Array(password.utf8))
         }
-        guard account.accepts(secret: password) else { throw .badPassword }
-        attempts.withLock { $0.refund(limits.map(\.key)) }
+        guard isCorrect, let account else { throw .badPassword }
         return account
+    }
+
+    /// Checks a secret, and counts only a wrong one. Attempts with the same limits take turns, so that parallel guesses
+    /// cannot exceed them.
+    private func attempt(_ limits: [AttemptLimiter.Limit], under lock: borrowing Mutex<Void>, _ check: () -> Bool)
+        throws(Failure) -> Bool
+    {
+        let isCorrect: Bool? = lock.withLock { _ in
+            guard attempts.withLock({ $0.allows(limits, now: .now) }) else { return nil }
+            if check() { return true }
+            attempts.withLock { $0.countFailure(limits, now: .now) }
+            return false
+        }
+        guard let isCorrect else { throw .tooManyAttempts }
+        return isCorrect
     }
 
     package func caller(token: String, from address: String) throws(Failure) -> (caller: Caller, token: LoginToken) {
@@ -117,15 +130,10 @@ package final class APIAuthenticator: Sendable {
         else {
             throw .badKey
         }
-        // A secret from a file may be weak. The hash is fast, so it is checked under the lock.
-        let limits = [(key: "key \(address) \(key)", max: 20)]
-        let failure: Failure? = attempts.withLock { attempts in
-            guard attempts.take(limits, now: .now) else { return .tooManyAttempts }
-            guard account.accepts(secret: secret) else { return .badKey }
-            attempts.refund(limits.map(\.key))
-            return account.isEnabled && !account.isExpired(now: Self.now) ? nil : .badKey
-        }
-        if let failure { throw failure }
+        // A secret from a file may be weak.
+        guard try attempt([("key \(address) \(key)", 20)], under: secretLock, { account.accepts(secret: secret) }),
+            account.isEnabled, !account.isExpired(now: Self.now)
+        else { throw .badKey }
         return caller(account, from: address)
     }
 

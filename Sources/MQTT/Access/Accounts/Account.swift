@@ -106,6 +106,11 @@ package struct Account: Codable, Sendable, Equatable {
 
     package func accepts(secret: String) -> Bool { PasswordHash(text: secretHash)?.matches(secret.bytes) ?? false }
 
+    /// Takes no slow hash for a password that was correct before.
+    package func accepts(password: String, cache: VerifiedPasswords) -> Bool {
+        PasswordHash(text: secretHash).map { cache.matches($0, password.bytes) } ?? false
+    }
+
     package func isExpired(now: Int64) -> Bool { expiresAt.map { $0 <= now } ?? false }
 
     /// Beyond 100 revoked tokens that have not expired, all of the user's tokens end.
