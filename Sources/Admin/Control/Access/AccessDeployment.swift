@@ -74,6 +74,12 @@ package final class AccessDeployment: Sendable {
         node.accessChanged()
     }
 
+    /// Removes the lists that exist at the moment of the change.
+    func clearRules() throws(AccessFailure) {
+        try change(access.rules, .accessRules, access.rules.subjects.map { .remove($0) })
+        node.accessChanged()
+    }
+
     /// Edits one subject's list as it is at the moment of the change, so that no concurrent change is lost.
     func editRules(of subject: BuiltInRules.Subject, _ edit: (inout [SubmittedRule]) throws(AccessFailure) -> Void)
         throws(AccessFailure)

@@ -139,7 +139,7 @@ package enum AccessOperations {
 
     static let all: [any AnyControlOperation] = [
         reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules,
-        prependRules, removeRule, reviewRules,
+        prependRules, removeRule, clearRules, reviewRules,
         warnings, bans,
         addBan, removeBans,
     ]
@@ -298,6 +298,11 @@ package enum AccessOperations {
             }
             rules.remove(at: rule.number - 1)
         }
+        return Done()
+    }
+
+    package static let clearRules = ControlOperation<Empty, Done>.change("acl.clear") { plane, _, _ in
+        try plane.access.clearRules()
         return Done()
     }
 

@@ -29,7 +29,22 @@ enum AccessRuleRoutes {
         .change(.delete, base + "/all", "Delete the rules for all clients") {
             try change(.replace, [.init(kind: "all")], $0)
         },
+        .change(.delete, base, "Delete all built-in rules; a source of the API must be disabled first", handler: clear),
     ]
+
+    /// EMQX refuses this while the source is enabled. One of the configuration file cannot be disabled, so it is exempt.
+    private static func clear(_ request: APIRequest) throws {
+        let sources = try request.run(ChainOperations.list, .init(.authorization))
+        if let source = sources.first(where: { $0["type"] == "built_in_database" }), source["enable"] == true,
+            source["origin"] == "API"
+        {
+            throw ControlError(
+                .rejected,
+                "the source built_in_database must be disabled before its rules are cleared\n"
+                    + "Next: PUT /api/v5/authorization/sources/built_in_database with \"enable\": false")
+        }
+        try request.run(AccessOperations.clearRules, Empty())
+    }
 
     private static func named(_ word: String, kind: String, _ name: any WritableKeyPath<Rules, String?> & Sendable)
         -> [Route]

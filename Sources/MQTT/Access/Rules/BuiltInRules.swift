@@ -112,7 +112,9 @@ package final class BuiltInRules: AccessTable {
     }
 
     /// Sorted by name.
-    var subjects: [Subject] { entries.withLock { $0 }.keys.map { ($0.name, $0) }.sorted { $0.0 < $1.0 }.map(\.1) }
+    package var subjects: [Subject] {
+        entries.withLock { $0 }.keys.map { ($0.name, $0) }.sorted { $0.0 < $1.0 }.map(\.1)
+    }
 
     package func rules(for subject: Subject) -> [AccessRule] { entries.withLock { $0[subject]?.rules.rules ?? [] } }
 
@@ -214,11 +216,10 @@ package final class BuiltInRules: AccessTable {
 
     package func take(_ rows: [AccessRow], replacesAll: Bool) throws(AccessFailure) {
         var known = replacesAll ? [:] : entries.withLock { $0 }
-        let unreadable = Self.read(rows) { row, item throws(AccessFailure) in
-            guard let item else {
-                known = known.filter { $0.key.name.bytes != row.key }
-                return
-            }
+        let removed = Set(rows.filter { $0.value == nil }.map(\.key))
+        if !removed.isEmpty { known = known.filter { !removed.contains($0.key.name.bytes) } }
+        let unreadable = Self.read(rows) { _, item throws(AccessFailure) in
+            guard let item else { return }
             let (subject, entry) = try Self.entry(item)
             known[subject] = entry
         }
