@@ -32,7 +32,7 @@ def test_a_source_is_tested_created_read_and_deleted(lone_node, open_tab, remote
     expect(tab.field("parameters.topic")).to_have_attribute("aria-invalid", "true")
     tab.field("parameters.topic").fill(f"{language}/#")
     tab.click("Save")
-    tab.shows("No enabled rule reads it, so it does not connect.")
+    tab.shows("No enabled rule reads it, so it does not subscribe.")
     expect(tab.field("password")).to_have_value(MASK)
 
     tab.link("New rule").click()

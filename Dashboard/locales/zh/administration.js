@@ -151,7 +151,7 @@ export default {
   "No bans": "黑名单为空",
   "No built-in rules of this kind": "没有此类内置规则",
   "No delayed messages": "没有延迟消息",
-  "No enabled rule reads it, so it does not connect.": "没有已启用的规则读取它，因此它不会连接。",
+  "No enabled rule reads it, so it does not subscribe.": "没有已启用的规则读取它，因此它不会订阅。",
   "No listener is running.": "没有运行中的监听器。",
   "No node has taken it over yet.": "还没有节点接管它。",
   "No payload formats are declared": "尚未声明 Payload 格式",

@@ -38,6 +38,7 @@ function summary(object, connector, { answers, failures }) {
   const source = { object, connector, nodes, rules };
   for (const state of /** @type {const} */ (["disconnected", "connecting", "connected"])) {
     const subscriber = nodes.find(({ status }) => status === state);
+    if (subscriber && !rules.length && state !== "disconnected") return { ...source, state: "unread" };
     if (subscriber) return { ...source, state, subscriber };
   }
   if (nodes.length && nodes.every(({ status }) => status === "stopped"))
@@ -72,7 +73,7 @@ export function stateBadge({ state }) {
  * @param {SourceSummary} source
  */
 export function causeText({ state, subscriber, object, connector }) {
-  if (state === "unread") return t("No enabled rule reads it, so it does not connect.");
+  if (state === "unread") return t("No enabled rule reads it, so it does not subscribe.");
   if (state === "unknown") return t("The node that subscribes may be one that did not answer.");
   if (state === "disabled") return isEnabled(object) && !isEnabled(connector) ? t("Its connector is disabled.") : "";
   if (state === "connected") return "";

@@ -10,7 +10,7 @@ import Synchronization
 package struct SourceStatus: Sendable {
     package let id: String
     package let connectorID: String
-    /// `stopped` if it is disabled or no enabled rule reads it, and `standby` while another node is to subscribe.
+    /// `stopped` if it or all of its rules are disabled, and `standby` while another node is to subscribe.
     package let status: String
     package let reason: String?
     package let received: Int
@@ -25,6 +25,8 @@ final class SourceService: Sendable {
         var definitions: [SourceDefinition] = []
         /// Those that this node cannot run.
         var unavailable: [(id: String, connectorID: String, cause: String)] = []
+        /// See ``MQTTSessionPlan/Source/isUnread``.
+        var unread: Set<String> = []
         /// Made when the first session is planned, like the next.
         var router: (any SourceHost)?
         var history: SourceHistory?
@@ -43,13 +45,14 @@ final class SourceService: Sendable {
         self.logger = logger
     }
 
-    /// After the shards have been given the rules. A source that no rule reads stays disconnected, so that the other broker
+    /// After the shards have been given the rules. A source that no rule reads does not subscribe, so that the other broker
     /// keeps its messages.
     func install(
         _ loaded: LoadedRules, _ plans: [MQTTSessionPlan], sinks: SinkRuntime, dataDirectory: String
     ) {
         state.withLock { state in
             state.definitions = loaded.definition.sources
+            state.unread = Set(plans.flatMap(\.sources).filter(\.isUnread).map(\.definition.id))
             state.unavailable = loaded.unavailable.sources.map { ($0, $1, loaded.cause(of: "source:\($0)")) }
             guard !state.isStopped, state.router != nil || !plans.isEmpty else { return }
             var history = state.history ?? SourceHistory(directory: dataDirectory)
@@ -97,15 +100,18 @@ final class SourceService: Sendable {
                 reason: "it cannot run: \(source.cause)", received: 0, dropped: 0, lostSessions: 0,
                 rules: read[source.id] ?? [])
         }
-        let loaded = state.withLock { $0.definitions }.map { definition in
+        let (definitions, unread) = state.withLock { ($0.definitions, $0.unread) }
+        let loaded = definitions.map { definition in
             let status = sessions.status(ofSource: definition.id)
-            let stop =
-                !definition.source.isEnabled
-                ? "it is disabled" : read[definition.id] == nil ? "no enabled rule reads it" : nil
+            let note = read[definition.id] == nil ? "no enabled rule reads it" : nil
+            let stop = !definition.source.isEnabled ? "it is disabled" : unread.contains(definition.id) ? nil : note
+            var shown = status?.state ?? .standby
+            // Once it has a rule, it counts as connected only when it has subscribed.
+            if shown == .idle { shown = note == nil ? .connecting : .connected }
             return SourceStatus(
                 id: definition.id, connectorID: definition.connectorID,
-                status: stop == nil ? (status?.state ?? .standby).rawValue : "stopped",
-                reason: stop ?? status?.reason,
+                status: stop == nil ? shown.rawValue : "stopped",
+                reason: stop ?? status?.reason ?? note,
                 received: status?.received ?? 0, dropped: status?.dropped ?? 0, lostSessions: status?.lostSessions ?? 0,
                 rules: read[definition.id] ?? [])
         }

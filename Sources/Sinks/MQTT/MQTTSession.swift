@@ -66,7 +66,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     private var current: Attempt?
     /// They take turns in being first.
     private var publishers: [MQTTPublisher] = []
-    /// Whether the plan of the connection has any.
+    /// Whether the plan of the connection has any, and is not idle.
     private var hasSources = false
     private var failures = 0
     /// Whether the server has accepted a connection of the plan's version.
@@ -95,8 +95,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
                 endBackoff()
                 isServerKnown = false
             }
-            let running = assignment?.runningMonitors ?? []
-            for monitor in wanted?.runningMonitors ?? [] where !running.contains(where: { $0 === monitor }) {
+            let running = assignment?.activeMonitors ?? []
+            for monitor in wanted?.activeMonitors ?? [] where !running.contains(where: { $0 === monitor }) {
                 monitor.set(.standby)
             }
             if let assignment { inbox.update(assignment) }
@@ -132,14 +132,14 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     func abandon(_ publisher: MQTTPublisher) {
         window.disown(publisher)
         // A broker may keep a refusal for as long as the connection lasts.
-        if publishers.count == 1, wanted?.plan.staysConnected != true { disconnect(isFinal: false) }
+        if publishers.count == 1, wanted?.plan.keepsConnection != true { disconnect(isFinal: false) }
     }
 
     /// - Parameter isStuck: its transfer has timed out or was cancelled. The connection is replaced if it owes answers.
     func detach(_ publisher: MQTTPublisher, isStuck: Bool) {
         publishers.removeAll { $0 === publisher }
         window.disown(publisher)
-        if publishers.isEmpty, wanted?.plan.staysConnected != true, current?.drainEnd == nil {
+        if publishers.isEmpty, wanted?.plan.keepsConnection != true, current?.drainEnd == nil {
             disconnect(isFinal: isFinal)
         } else if isStuck, let connection = client.connection, connection.isEstablished, !window.isQuiet(connection) {
             disconnect(isFinal: false)
@@ -177,7 +177,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     private func updateReading() { client.connection?.setReading(!inbox.isFull || hasTransfer) }
 
     private func maintainSources(on connection: ClientConnection, now: Int64) {
-        guard let wanted, connection.isEstablished else { return }
+        guard let wanted, hasSources, connection.isEstablished else { return }
         let sentUntil = { wanted.sentUntil(source: $0, now: now) }
         inbox.maintain(sentUntil: sentUntil, isSubscribed: !subscriber.hasRefusals, now: now)
         subscriber.sendDueRequests(on: connection, sentUntil: sentUntil, now: now)
@@ -220,12 +220,12 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         if let connection = client.connection { return maintainSources(on: connection, now: now) }
         guard var wanted, let instance else { return standBy(now) }
         waitingSince = nil
-        let reconnects = wanted.plan.staysConnected || publishers.contains(where: \.isInOutage)
+        let reconnects = wanted.plan.keepsConnection || publishers.contains(where: \.isInOutage)
         guard hasTransfer || reconnects && now >= nextAttempt else { return }
         let isReady = subscriber.load(wanted, instance: instance) { [self] in client.execute { self.reconcile() } }
         guard isReady else { return }
         wanted.plan.hasSubscriptions = !subscriber.recorded.isEmpty
-        if failures == 0 { for monitor in wanted.runningMonitors { monitor.set(.connecting) } }
+        if failures == 0 { for monitor in wanted.activeMonitors { monitor.set(.connecting) } }
         connect(Attempt(assignment: wanted, instance: instance, triesBridge: wanted.plan.triesBridge))
     }
 
@@ -238,7 +238,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         endBackoff()
         subscriber.forget()
         shownState.withLock { $0 = .connecting }
-        for monitor in wanted?.runningMonitors ?? [] { monitor.set(.standby) }
+        for monitor in wanted?.activeMonitors ?? [] { monitor.set(.standby) }
         waitingSince = hasTransfer ? waitingSince ?? now : nil
         guard now - (waitingSince ?? now) >= Self.standbyTimeout else { return }
         for publisher in publishers { publisher.failOnStandby(isRetired: wanted == nil) }
@@ -261,8 +261,17 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         if !plan.sources.isEmpty || plan.isPersistent {
             connect.properties.receiveMaximum = plan.sources.contains(where: \.isRunning) ? Self.receiveMaximum : 1
         }
+        if plan.isIdle {
+            connect.will = nil
+            // A session with subscriptions stays offline, so that the broker queues its messages or gives them to its group.
+            if plan.isPersistent, plan.hasSubscriptions || !attempt.assignment.earlierFilters.isEmpty {
+                connect.clientID += "-idle"
+                connect.cleanStart = true
+                connect.properties.sessionExpiryInterval = nil
+            }
+        }
         current = attempt
-        hasSources = !plan.sources.isEmpty
+        hasSources = !plan.sources.isEmpty && !plan.isIdle
         let timeout = publishers.filter(\.hasTransfer).map(\.action.connectTimeout).max()
         client.open(plan.connector.endpoint, connect, timeout: timeout ?? plan.connector.connectTimeout, role: self) {
             [self] in handle($0)
@@ -274,6 +283,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         case .established:
             current?.establishedAt = MonotonicClock.milliseconds
             shownState.withLock { $0 = .connected }
+            if current?.drainEnd == nil { for monitor in wanted?.unreadMonitors ?? [] { monitor.set(.idle) } }
         case .read:
             // Brokers send each acknowledgement by itself, so most reads of a lone action change nothing.
             guard isShared || window.isHalfEmpty else { return client.connection?.expectMore() ?? () }
@@ -331,7 +341,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         if !isTicking { client.execute(after: .milliseconds(delay + 1)) { self.reconcile() } }
         // One lost connection is not an outage.
         if failures > 1 { shownState.withLock { $0 = .disconnected(reason: reason) } }
-        for monitor in wanted?.runningMonitors ?? [] { monitor.set(failures > 1 ? .disconnected : .connecting, reason) }
+        for monitor in wanted?.activeMonitors ?? [] { monitor.set(failures > 1 ? .disconnected : .connecting, reason) }
     }
 
     /// The transfers continue on the next connection.
@@ -362,6 +372,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         // MQTT 3.1 does not tell.
         let isResumed = plan.isPersistent && (connection.isSessionPresent || connection.version == .v31)
         window.begin(plan, limits: limits, isResumed: isResumed)
+        guard !plan.isIdle else { return true }
         let isBridge = attempt.triesBridge || plan.connector.connect.isBridge
         inbox.begin(attempt.assignment, former: subscriber.recorded, isResumed: isResumed, isBridge: isBridge)
         window.returnPaths = inbox.returnPaths.compactMap { $0 }
@@ -390,6 +401,9 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
 
 extension MQTTSession.Assignment {
     var runningMonitors: [SourceMonitor] { zip(plan.sources, monitors).filter(\.0.isRunning).map(\.1) }
+    var unreadMonitors: [SourceMonitor] { zip(plan.sources, monitors).filter(\.0.isUnread).map(\.1) }
+    /// Those that show the state of the connection.
+    var activeMonitors: [SourceMonitor] { runningMonitors + unreadMonitors }
 }
 
 extension ClientConnection {

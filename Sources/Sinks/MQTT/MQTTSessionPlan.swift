@@ -13,6 +13,8 @@ package struct MQTTSessionPlan: Sendable {
         package let definition: MQTTSource
         /// It is enabled, and an enabled rule reads it.
         package var isRunning: Bool
+        /// It is enabled, and no rule names it. It shows the state of the connection, and does not subscribe.
+        package var isUnread = false
         /// Its rules pass the retain flag on.
         package let mirrorsRetained: Bool
         /// By id, the topics of the actions that could send its messages back. Empty unless it has No Local.
@@ -64,6 +66,10 @@ package struct MQTTSessionPlan: Sendable {
     package var key: String { Self.key(name: name, at: connector) }
     /// Only the session log's leader may connect.
     var followsLeader: Bool { senders == .leader }
+    /// Whether it connects without a transfer.
+    var keepsConnection: Bool { staysConnected || sources.contains(where: \.isUnread) }
+    /// Whether its connection only shows that the broker can be reached.
+    package var isIdle: Bool { keepsConnection && !staysConnected && actions.isEmpty }
     /// An action alone needs no state at the broker.
     var isPersistent: Bool { (!sources.isEmpty || hasSubscriptions) && !connector.connect.cleanStart }
 
@@ -73,8 +79,11 @@ package struct MQTTSessionPlan: Sendable {
     /// For a node that stops, whose actions still send their last rows.
     var withoutSources: MQTTSessionPlan {
         var plan = self
-        for index in sources.indices { plan.sources[index].isRunning = false }
-        if staysConnected { plan.version &+= 1 }
+        for index in sources.indices {
+            plan.sources[index].isRunning = false
+            plan.sources[index].isUnread = false
+        }
+        if keepsConnection { plan.version &+= 1 }
         plan.staysConnected = false
         return plan
     }

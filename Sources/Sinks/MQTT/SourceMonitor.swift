@@ -5,7 +5,11 @@ import Synchronization
 /// A source's state and counters through all its edits, and the reports about them. Any thread.
 package final class SourceMonitor: Sendable {
     package struct Status: Sendable {
-        package enum State: String, Sendable { case standby, connecting, connected, disconnected }
+        package enum State: String, Sendable {
+            case standby, connecting, connected, disconnected
+            /// Connected without a subscription, because no rule names the source.
+            case idle
+        }
 
         package fileprivate(set) var state = State.standby
         /// Messages that were committed.

@@ -298,6 +298,35 @@ def test_an_archive_records_a_sources_messages_and_rules_try_reads_them(sluice, 
     assert '{"topic":"down/a"}' in result.stdout
 
 
+@pytest.mark.parametrize("connector", [{}, {"clientid": "fixed", "proto_ver": "v5"}])
+def test_a_source_without_a_rule_connects_and_leaves_its_session_alone(
+    sluice, client, faulty_receiver, remote, connector
+):
+    receiver = faulty_receiver()
+    connector = connector | {"will": {"topic": "state", "payload": "off", "online_payload": "on", "retain": True}}
+    files = rules(remote, hook(receiver), connector=connector)
+    unread = {"in.yaml": files["in.yaml"].partition("rules:")[0]}
+    watcher, publisher = client(remote), client(remote)
+    watcher.subscribe("state")
+    broker = sluice(rules=unread)
+    wait_for_status(broker)
+    watcher.nothing_came("sync")
+    for number in range(2):
+        edit(broker, files)
+        wait_for_status(broker)
+        assert watcher.message().payload == b"on"
+        edit(broker, unread)
+        assert watcher.message().payload == b"off"
+        wait_for(lambda number=number: remote.log.count("-idle (") > number)
+        publisher.publish("down/a", str(number), qos=1)
+    edit(broker, files)
+    wait_for(lambda: numbers(receiver) == [0, 1])
+    assert source(broker)["sessions_lost"] == 0
+    edit(broker, unread)
+    remote.stop()
+    wait_for_status(broker, "disconnected")
+
+
 def test_the_api_manages_sources(sluice, client, remote):
     port = free_port()
     node = serve(sluice, config={"prometheus": {"listen": f"127.0.0.1:{port}"}})
@@ -307,6 +336,7 @@ def test_the_api_manages_sources(sluice, client, remote):
     api.post("connectors", {"type": "mqtt", "name": "c", "server": f"127.0.0.1:{remote.port}"}, status=201)
     api.post("sources_probe", body, status=204)
     assert api.post("sources", body, status=201)["status_reason"] == "no enabled rule reads it"
+    wait_for(lambda: api.get("sources/mqtt:down")["status"] == "connected")
     api.post("rules", rule, status=201)
     wait_for(lambda: api.get("sources/mqtt:down")["status"] == "connected")
     client(remote).publish("down/a", "1", qos=1)

@@ -183,6 +183,7 @@ enum RuleRoutes {
     ) throws -> JSONValue {
         let object = try request.run(
             RuleObjectOperations.put, .init(key: key(id), definition: definition, mode: mode, revision: revision))
+        try SourceRoutes.awaitSubscriptions(ofRule: object.id, request)
         return info(try request.run(RuleOperations.show, Target(id: object.id)), object)
     }
 

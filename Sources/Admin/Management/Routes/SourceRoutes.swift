@@ -30,6 +30,20 @@ enum SourceRoutes {
             ? [] : request.gather(SourceOperations.list, Empty()).flatMap(\.value)
     }
 
+    /// Waits for up to two seconds while a rule's sources subscribe, so that the caller's next message reaches the rule.
+    static func awaitSubscriptions(ofRule id: String, _ request: APIRequest) throws {
+        let sources = try request.run(SourceOperations.list, Empty())
+            .filter { $0.rules.contains(id) && $0.status != "stopped" }
+        let deadline = ContinuousClock.now + .seconds(2)
+        while !sources.isEmpty, ContinuousClock.now < deadline {
+            let settled = try records(request).filter {
+                $0.rules.contains(id) && !["connecting", "standby"].contains($0.status)
+            }
+            if sources.allSatisfy({ source in settled.contains { $0.id == source.id } }) { return }
+            blockingSleep(seconds: 0.01)
+        }
+    }
+
     static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
         let nodes = try request.gather(SourceOperations.list, Empty())
         return objects.map { object in
@@ -44,7 +58,7 @@ enum SourceRoutes {
                     zip(nodes, records).map { ["node": .string($0.node), "status": .string($1?.status ?? "stopped")] }),
                 "rules": .array(Set(records.flatMap { $0?.rules ?? [] }).sorted().map(JSONValue.string)),
             ])
-            result["status_reason"] = active?.statusReason.map(JSONValue.string)
+            result["status_reason"] = (active ?? records.compactMap { $0 }.first)?.statusReason.map(JSONValue.string)
             return result
         }
     }

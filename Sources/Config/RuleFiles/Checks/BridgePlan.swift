@@ -55,10 +55,12 @@ package struct BridgePlan {
 
     private mutating func add(_ added: SourceDefinition) {
         guard let source = added.source as? MQTTSource else { return }
-        let readers = definition.rules.filter { $0.isEnabled && $0.compiled.sources.contains(source.id) }
-        let member = MQTTSessionPlan.Source(
+        let rules = definition.rules.filter { $0.compiled.sources.contains(source.id) }
+        let readers = rules.filter(\.isEnabled)
+        var member = MQTTSessionPlan.Source(
             source, isRunning: source.isEnabled && !readers.isEmpty,
             mirrorsRetained: readers.contains(where: passesRetain))
+        member.isUnread = source.isEnabled && rules.isEmpty
         // A disabled source may be the predecessor of another one with its client id.
         if let known = indexes[source.session], !source.isEnabled,
             !source.connector.canShareSession(of: sessions[known].connector)
@@ -202,10 +204,12 @@ package struct BridgePlan {
         let sources = session.sources.map { source in
             let content = definition.sources.first { $0.id == source.definition.id }?.content.hash ?? ""
             return
-                "\(source.definition.id) \(content) \(source.isRunning) \(source.mirrorsRetained) \(source.sharesRetained)"
+                "\(source.definition.id) \(content) \(source.isRunning) \(source.isUnread) \(source.mirrorsRetained) \(source.sharesRetained)"
         }
         session.version =
-            DefinitionContent((contents[index] + sources + ["\(session.hasWill)"]).joined(separator: "\n")).number
+            DefinitionContent(
+                (contents[index] + sources + ["\(session.hasWill) \(session.isIdle)"]).joined(separator: "\n")
+            ).number
         sessions[index] = session
     }
 
