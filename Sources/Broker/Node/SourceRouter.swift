@@ -113,7 +113,7 @@ struct SourceRouter: SourceHost {
         _ effects: inout StorageEffect
     ) -> Int {
         let message = MessageView(
-            topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
+            topic: packet.topic, properties: packet.properties, payload: packet.payload,
             traits: MessageTraits(
                 receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
             id: shard.context.nextMessageID(), publisher: nil)

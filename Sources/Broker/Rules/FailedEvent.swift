@@ -73,6 +73,13 @@ final class FailedEvent: EventColumns {
         traits.isReplyAuthorized = !input.isAtEnd && input.flag()
         guard !input.hasFailed else { return nil }
         record.messageTime = Self.messageTime(among: values, failedAt: frame.eventMilliseconds)
+        let properties = values[.pubProps]?.member(Value.string("User-Property").bytes) ?? .undefined
+        let (parent, state) = (
+            properties.member(Value.string("traceparent").bytes), properties.member(Value.string("tracestate").bytes)
+        )
+        if parent.isText {
+            record.traceContext = TraceContext(parent: parent.bytes, state: state.isText ? state.bytes : nil)
+        }
         self.record = record
         message = MessageView(
             topic: isKeyed ? Bytes(start: nil, count: 0) : frame.target, properties: Bytes(start: nil, count: 0),

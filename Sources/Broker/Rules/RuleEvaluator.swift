@@ -62,6 +62,7 @@ final class RuleEvaluator {
         var key: DeliveryID?
         if let message {
             record.messageID = SourceMessageID(message.id)
+            if !message.properties.isEmpty { record.traceContext = TraceContext(properties: message.properties) }
             if kind == .message { record.messageTime.milliseconds = message.traits.receivedAt }
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
             if let repeated = kind == .delivery ? self.event.repeated : repeats.exactlyOnce(message.id) {

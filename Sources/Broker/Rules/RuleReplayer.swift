@@ -56,6 +56,7 @@ final class RuleReplayer {
         record.messageID = SourceMessageID(message.id)
         record.messageTime.milliseconds = message.traits.receivedAt
         record.deliveryID = id
+        record.traceContext = TraceContext(properties: message.properties)
         writer.begin(record, kind: .message)
         rows.removeAll()
         switch rule.evaluate(event, in: context, rows: rows) {

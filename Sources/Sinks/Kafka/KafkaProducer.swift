@@ -209,6 +209,7 @@ final class KafkaProducer {
             rd_kafka_header_add(headers, text, name.count, value.baseAddress, value.count)
         }
         record.forEachHeader(add)
+        if let context = TraceContext(of: row) { record.forEachMissingHeader(of: context, add) }
         id.removeAll()
         row.id.append(to: id)
         add(Bytes(start: Self.deliveryIDHeader.utf8Start, count: Self.deliveryIDHeader.utf8CodeUnitCount), id.bytes)

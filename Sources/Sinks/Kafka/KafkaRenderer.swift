@@ -17,8 +17,24 @@ struct KafkaRecord {
         headers = fields
     }
 
-    /// An upper bound of a row's bytes in a request, before compression. The constant covers the delivery id and the framing.
-    static func size(of row: RowFrame) -> Int { row.headers.count + row.body.count + 72 }
+    /// An upper bound of a row's bytes in a request, before compression. The constants cover the delivery id, the names of the
+    /// trace headers and the framing.
+    static func size(of row: RowFrame) -> Int {
+        row.headers.count + row.body.count + 72 + (TraceContext(of: row).map { $0.byteCount + 28 } ?? 0)
+    }
+
+    /// The message's trace headers that the record does not have. A state belongs to its own trace only.
+    func forEachMissingHeader(of context: TraceContext, _ body: (_ name: Bytes, _ value: Bytes) -> Void) {
+        var parent: Bytes?
+        var hasState = false
+        forEachHeader { name, value in
+            if TraceContext.isName(name, "traceparent") { parent = value }
+            if TraceContext.isName(name, "tracestate") { hasState = true }
+        }
+        if parent == nil { body(Value.string("traceparent").bytes, context.parent) }
+        guard !hasState, !context.state.isEmpty, parent?.elementsEqual(context.parent) ?? true else { return }
+        body(Value.string("tracestate").bytes, context.state)
+    }
 
     func forEachHeader(_ body: (_ name: Bytes, _ value: Bytes) -> Void) {
         var fields = headers
@@ -105,6 +121,9 @@ final class KafkaRenderer: RecordRenderer {
     {
         func append(_ name: Bytes, _ value: Value) throws(EvaluationError) {
             guard !value.isUndefined else { return }
+            if TraceContext.isName(name, "traceparent"), !(value.isText && TraceContext.isParent(value.bytes)) {
+                return
+            }
             output.appendField(name)
             try output.appendField { () throws(EvaluationError) in
                 if value.isText, !quotesHeaders {

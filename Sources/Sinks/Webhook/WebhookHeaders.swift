@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 import HTTPClient
 import RowQueue
 import RuleEngine
@@ -6,7 +7,13 @@ import RuleEngine
 /// A webhook's configured headers. A record holds only those that depend on its row. No value can end its line.
 /// [RFC 9110 §5.5]
 struct WebhookHeaders: Sendable {
-    private typealias Header = (name: Template, value: Template)
+    /// One with `isValid` is left out unless its rendered value passes.
+    private typealias Header = (name: Template, value: Template, isValid: (@Sendable (Bytes) -> Bool)?)
+
+    /// Most messages lack them, and a template must not send `undefined` for those.
+    private static let traceHeaders: [String: @Sendable (Bytes) -> Bool] = [
+        "traceparent": { TraceContext.isParent($0) }, "tracestate": { TraceContext.isState($0) },
+    ]
 
     private let variable: [Header]
     /// Lines, each ended by NUL.
@@ -15,10 +22,14 @@ struct WebhookHeaders: Sendable {
     let placeholders: [Template.Placeholder]
 
     init(_ settings: WebhookSettings) throws(SinkFailure) {
-        func compile(_ text: String) -> Template {
-            Template.compile(text, version: settings.ruleVersion, missing: settings.missing)
+        let compiled: [Header] = settings.uniqueHeaders.map { header in
+            let isValid = Self.traceHeaders[header.name.lowercased()]
+            func compile(_ text: String) -> Template {
+                Template.compile(
+                    text, version: settings.ruleVersion, missing: isValid == nil ? settings.missing : .empty)
+            }
+            return (compile(header.name), compile(header.value), isValid)
         }
-        let compiled: [Header] = settings.uniqueHeaders.map { (compile($0.name), compile($0.value)) }
         let output = OutputBuffer()
         var variable: [Header] = []
         for header in compiled {
@@ -45,6 +56,9 @@ struct WebhookHeaders: Sendable {
     func render(row: Value, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError) {
         for header in variable {
             do throws(EvaluationError) {
+                if let isValid = header.isValid, !isValid(try header.value.bytes(row: row, context: context)) {
+                    continue
+                }
                 try Self.appendLine(to: output) { () throws(EvaluationError) in
                     try header.name.render(row: row, into: output, context: context)
                 } value: { () throws(EvaluationError) in

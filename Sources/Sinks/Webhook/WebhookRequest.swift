@@ -86,6 +86,7 @@ final class WebhookRequest {
         if case let count = rows.count(where: { batch[$0].header.flags.contains(.isBackfilled) }), count > 0 {
             headers.appendMissing("sluice-backfill") { $0.append(count == rows.count ? "all" : "some") }
         }
+        if rows.count == 1, let context = TraceContext(of: first) { add(context, to: headers) }
         if case .bearer(let secret) = settings.authentication, !secret.isEmpty {
             headers.appendMissing("Authorization") { $0.append("Bearer " + secret.revealed) }
         } else if let token {
@@ -108,6 +109,15 @@ final class WebhookRequest {
         transfer.url.removeAll()
         transfer.url.append(url)
         addQuery(settings, id: batch.id(of: rows))
+    }
+
+    /// A state belongs to its own trace only.
+    private func add(_ context: TraceContext, to headers: HeaderLines) {
+        headers.appendMissing("traceparent") { $0.append(context.parent) }
+        guard !context.state.isEmpty, headers.value(of: "traceparent")?.elementsEqual(context.parent) == true else {
+            return
+        }
+        headers.appendMissing("tracestate") { $0.append(context.state) }
     }
 
     private func addQuery(_ settings: WebhookSettings, id: DeliveryID) {

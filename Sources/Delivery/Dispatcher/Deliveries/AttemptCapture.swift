@@ -28,6 +28,7 @@ package struct AttemptCapture: Sendable {
     private var row: Range<Int>?
     /// See ``PayloadMarks``.
     private var payloadMarks = 0..<0
+    private var traceContext = (parent: 0..<0, state: 0..<0)
     /// Nil without a request.
     private var describe: Describer?
     private var target = 0..<0
@@ -54,6 +55,7 @@ package struct AttemptCapture: Sendable {
         if keepsRow {
             row = keep(origin.row)
             payloadMarks = keep(origin.payloadMarks)
+            if let context = origin.traceContext { traceContext = (keep(context.parent), keep(context.state)) }
         }
         guard let request else { return }
         describe = request.describe
@@ -105,6 +107,8 @@ package struct AttemptCapture: Sendable {
         if let messageTime { event.messageTime = messageTime }
         let failure = bytes.withUnsafeBytes { all -> EvaluationError? in
             let bytes = Bytes(rebasing: all[row])
+            event.traceContext = TraceContext(
+                parent: Bytes(rebasing: all[traceContext.parent]), state: Bytes(rebasing: all[traceContext.state]))
             do throws(EvaluationError) {
                 guard let value = try origin.storage.decode(bytes, in: arena) else {
                     preconditionFailure("The row was kept.")

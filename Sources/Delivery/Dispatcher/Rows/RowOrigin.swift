@@ -30,9 +30,11 @@ package enum RowStorage: UInt8, Sendable {
 ///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8) ·
 ///     [1 · length (4, little-endian) · reply request] · [3 · nanosecond (4, little-endian)] ·
 ///     [4 · message's time (8, little-endian) · column `timestamp` (8, little-endian)] ·
-///     [5 · length (4, little-endian) · field list outputs] · [2 · length (4, little-endian) · payload marks]
+///     [5 · length (4, little-endian) · field list outputs] · [2 · length (4, little-endian) · payload marks] ·
+///     [6 · length (4, little-endian) · traceparent · length (4, little-endian) · tracestate]
 ///
-/// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets.
+/// A frame of version 0.2 ends after the row or the requeue time. Version 0.3 ignores the parts in brackets, and 0.4
+/// the last of them.
 struct RowOrigin {
     var messageID = SourceMessageID.none
     var storage = RowStorage.none
@@ -49,6 +51,7 @@ struct RowOrigin {
     var nanosecond: UInt32?
     /// Nil if it is the frame's time. The rows of all renderers have it, since a dead letter may go to another action.
     private(set) var messageTime: MessageTime?
+    private(set) var traceContext: TraceContext?
     /// Stored apart, at the frame's end, and also without an origin.
     var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
@@ -65,6 +68,7 @@ struct RowOrigin {
         messageID = event.messageID
         isDeadLetter = event.isDeadLetter
         replyRequest = event.replyRequest
+        traceContext = event.traceContext
         if event.queuedAt != 0 { requeuedAt = event.queuedAt }
         if event.messageTime != MessageTime(event.timestamp) { messageTime = event.messageTime }
         if event.archives != 0 { trace = RowTrace(messageID: event.messageID, archives: event.archives) }
@@ -111,7 +115,11 @@ struct RowOrigin {
             fieldLists = rest.counted()
             part = rest.isAtEnd ? 0 : rest.byte()
         }
-        if part == 2 { payloadMarks = rest.counted() }
+        if part == 2 {
+            payloadMarks = rest.counted()
+            part = rest.isAtEnd ? 0 : rest.byte()
+        }
+        if part == 6 { traceContext = TraceContext(parent: rest.counted(), state: rest.counted()) }
     }
 
     /// - Parameters:
@@ -155,9 +163,14 @@ struct RowOrigin {
             output.append(UInt8(5))
             output.append(counted: use.fieldLists.stored)
         }
-        guard arena.keepsBytes, storage == .copy, let row else { return }
-        output.append(UInt8(2))
-        PayloadMarks.append(of: row, in: arena, to: output)
+        if arena.keepsBytes, storage == .copy, let row {
+            output.append(UInt8(2))
+            PayloadMarks.append(of: row, in: arena, to: output)
+        }
+        guard let traceContext else { return }
+        output.append(UInt8(6))
+        output.append(counted: traceContext.parent)
+        output.append(counted: traceContext.state)
     }
 
     /// Also declares the row's payloads to the arena.

@@ -34,6 +34,7 @@ package struct RowEvent {
     package var isBackfilled = false
     /// An encoded ``ReplyRequest``; empty unless the action replies.
     package var replyRequest = Bytes(start: nil, count: 0)
+    package var traceContext: TraceContext?
 
     package init(
         timestamp: Int64, clientID: Bytes = Bytes(start: nil, count: 0), topic: Bytes = Bytes(start: nil, count: 0)

@@ -1,0 +1,74 @@
+package import Buffers
+import MQTTCodec
+package import RowQueue
+
+/// A message's user properties `traceparent` and `tracestate`, which sinks forward as headers. Both are printable ASCII,
+/// so neither can end a header line. The bytes are borrowed. [W3C Trace Context]
+package struct TraceContext {
+    package let parent: Bytes
+    /// Empty if the message has no valid one.
+    package let state: Bytes
+
+    private static let maxBytes = 512
+
+    /// Nil unless `parent` is valid.
+    package init?(parent: Bytes, state: Bytes?) {
+        guard Self.isParent(parent) else { return nil }
+        self.parent = parent
+        self.state = state.flatMap { Self.isState($0) ? $0 : nil } ?? Bytes(start: nil, count: 0)
+    }
+
+    /// Nil also for a message with several `traceparent`s.
+    /// - Parameter properties: of a PUBLISH, encoded.
+    @inline(never)
+    package init?(properties: Bytes) {
+        var (parent, state): (Bytes?, Bytes?)
+        var parentCount = 0
+        PublishView.forEach(properties) { identifier, bytes in
+            guard identifier == PropertyIdentifier.userProperty.rawValue else { return }
+            let nameEnd = 3 + Int(bytes[1]) << 8 + Int(bytes[2])
+            let (name, value) = (Bytes(rebasing: bytes[3..<nameEnd]), Bytes(rebasing: bytes[(nameEnd + 2)...]))
+            if Self.isName(name, "traceparent") {
+                parent = value
+                parentCount += 1
+            } else if Self.isName(name, "tracestate") {
+                state = value
+            }
+        }
+        guard let parent, parentCount == 1 else { return nil }
+        self.init(parent: parent, state: state)
+    }
+
+    /// That of a queued row's message.
+    package init?(of frame: RowFrame) {
+        guard let context = RowOrigin(frame).traceContext else { return nil }
+        self = context
+    }
+
+    package var byteCount: Int { parent.count + state.count }
+
+    /// Ignores the letter case.
+    package static func isName(_ name: Bytes, _ lowercased: StaticString) -> Bool {
+        name.count == lowercased.utf8CodeUnitCount
+            && name.indices.allSatisfy { name[$0] | 0x20 == lowercased.utf8Start[$0] }
+    }
+
+    /// `version-traceid-parentid-flags` in lowercase hex. A later version may have more fields. [W3C Trace Context §3.2]
+    package static func isParent(_ text: Bytes) -> Bool {
+        guard (55...maxBytes).contains(text.count), !text.starts(with: "ff".utf8) else { return false }
+        let dash = UInt8(ascii: "-")
+        let isWellFormed = text.indices.allSatisfy { index in
+            switch index {
+            case 2, 35, 52, 55: text[index] == dash
+            case ..<55: (0x30...0x39).contains(text[index]) || (0x61...0x66).contains(text[index])
+            default: (0x21...0x7E).contains(text[index])
+            }
+        }
+        return isWellFormed && (text.count == 55 || !text.starts(with: "00".utf8))
+            && text[3..<35].contains { $0 != 0x30 } && text[36..<52].contains { $0 != 0x30 }
+    }
+
+    package static func isState(_ text: Bytes) -> Bool {
+        text.count <= maxBytes && text.contains(UInt8(ascii: "=")) && text.allSatisfy { (0x20...0x7E).contains($0) }
+    }
+}
