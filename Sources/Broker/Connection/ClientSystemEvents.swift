@@ -81,8 +81,6 @@ final class ClientSystemEvents {
     private func publish(
         _ event: String, _ clientID: String, _ username: String?, _ members: Members, epoch: UInt64? = nil
     ) {
-        // A client identifier that would be several levels, or a wildcard, has no topic of its own.
-        guard TopicPlaceholders.isLiteral(clientID) else { return }
         let common: Members = [
             ("clientid", text(clientID)),
             ("username", text(JSONWebToken.hidden(inName: username) ?? "undefined")),
@@ -97,7 +95,9 @@ final class ClientSystemEvents {
             return context.logger.error(
                 "A system message is too large to be published.", metadata: ["client.id": "\(clientID.bounded)"])
         }
-        withExtendedLifetime(payload) { order.publish(event, of: clientID, payload: payload.bytes, epoch: epoch) }
+        withExtendedLifetime(payload) {
+            order.publish(event, of: TopicPlaceholders.level(for: clientID), payload: payload.bytes, epoch: epoch)
+        }
     }
 
     private func object(_ members: Members) -> StoredValue {

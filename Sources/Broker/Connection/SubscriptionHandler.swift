@@ -149,10 +149,21 @@ final class SubscriptionHandler {
         // Added first, so that no message falls between the two.
         if let addition = router.add(subscription) { session.writer?.hold(untilRouted: addition) }
         if let previous { router.remove(previous) }
+        warnIfUnsupported(subscription.claim ?? subscription.filter, of: session)
         context.counters.subscribes.add(1)
         ruleEvents.sessionSubscribed(session, subscription: subscription, properties: properties)
         systemEvents.subscribed(subscription, session: session)
         return previous == nil
+    }
+
+    /// EMQX 6 serves its message queues and streams under these prefixes.
+    private func warnIfUnsupported(_ filter: String, of session: Session) {
+        guard filter.utf8.first == UInt8(ascii: "$"),
+            ["$q/", "$s/", "$stream/"].contains(where: { filter.utf8.starts(with: $0.utf8) })
+        else { return }
+        context.lines.warning(
+            "A client subscribed to an EMQX queue or stream, which Sluice does not support; the filter is taken literally. Use a shared subscription with a persistent session.",
+            metadata: ["client.id": "\(session.clientID.bounded)", "mqtt.filter": "\(filter.bounded)"])
     }
 
     // MARK: UNSUBSCRIBE

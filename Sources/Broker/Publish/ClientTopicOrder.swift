@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import MQTTCodec
 
@@ -32,13 +33,19 @@ final class ClientTopicOrder: @unchecked Sendable {
         self.context = context
     }
 
-    /// - Parameter epoch: nil for a message that is never dropped.
+    /// - Parameters:
+    ///   - clientID: as one level of a topic.
+    ///   - epoch: nil for a message that is never dropped.
     func publish(_ event: String, of clientID: String, payload: Bytes, epoch: UInt64?) {
         var properties = Properties()
         if let epoch { properties.userProperties = [.init(name: Self.epochName, value: String(epoch))] }
         let encoded = OutputBuffer()
         properties.appendForwarded(to: encoded)
         let topic = "$SYS/brokers/\(context.nodeName)/clients/\(clientID)/\(event)"
+        guard topic.utf8.count <= 65_535 else {
+            return context.lines.warning(
+                "A client id is too long for a $SYS topic.", metadata: ["client.id": "\(clientID.bounded)"])
+        }
         let message = context.makeMessage(topic: topic, payload: payload, properties: encoded.bytes)
         send(message, about: withBytes(clientID) { topicHash($0) }, isOwn: true)
     }
