@@ -18,6 +18,11 @@ package struct ClientStatus: Sendable {
     package let inflight: Int
     package let queued: Int
     package let awaitingRelease: Int
+    /// The limits of the three above and of its subscriptions; `.max` for none.
+    package let limits: (inflight: Int, queued: Int, awaitingRelease: Int, subscriptions: Int)
+    package let isBridge: Bool
+    /// Whether the session log has the session.
+    package let isPersistent: Bool
     package let statistics: SessionStatistics
     package let received: ConnectionTraffic
     package let sent: ConnectionTraffic
@@ -49,6 +54,14 @@ package struct ClientStatus: Sendable {
         inflight = session.inflight.count + (session.registration?.resendCount ?? 0)
         queued = session.queue.count + (session.registration?.queuedCount ?? 0)
         awaitingRelease = session.awaitingRelease.count
+        let settings = shard.context.settings
+        let announced = connection.flatMap { $0.isV5 ? $0.terms.receiveMaximum : nil }
+        limits = (
+            session.writer?.limits.receiveMaximum ?? settings.maxInflight, settings.queueLimits.messages,
+            announced ?? settings.receiveMaximum, settings.maxSubscriptions
+        )
+        isBridge = session.lastConnect?.isBridge ?? false
+        isPersistent = session.isPersistent
         statistics = session.statistics
         received = connection?.reader.traffic ?? ConnectionTraffic()
         sent = connection?.writer.traffic ?? ConnectionTraffic()

@@ -199,7 +199,8 @@ final class Admission {
         session.expiresAt = .max
         session.connectedAt = context.wall
         session.leftAt = 0
-        session.lastConnect = .init(version: packet.version, keepAlive: packet.keepAlive)
+        session.lastConnect = .init(
+            version: packet.version, keepAlive: packet.keepAlive, isBridge: connection.terms.isBridge)
         // [MQTT-3.1.3-9]
         session.willAt = nil
         let connectionTime = retained.connectionTime
@@ -224,7 +225,7 @@ final class Admission {
         guard packet.version == .v5 else { return connack }
         let settings = context.settings
         connack.properties.receiveMaximum = settings.receiveMaximum < 65_535 ? UInt16(settings.receiveMaximum) : nil
-        connack.properties.maximumPacketSize = UInt32(min(settings.maxPacketSize, Self.maxAnnouncedPacketSize))
+        connack.properties.maximumPacketSize = UInt32(min(connection.reader.maxPacketSize, Self.maxAnnouncedPacketSize))
         connack.properties.topicAliasMaximum = UInt16(settings.maxTopicAlias)
         // [MQTT-3.2.2-9]
         if settings.maxQoS < 2 { connack.properties.maximumQoS = settings.maxQoS }

@@ -180,7 +180,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     var isKeptWaiting: Bool { !state.readsPackets || !pauseReasons.subtracting(.backlog).isEmpty }
 
     /// Messages stop at the high-water mark. Responses stop only when the requests are no longer read.
-    private var maxBacklog: Int { writer.highWaterMark + context.settings.maxPacketSize + 64 * 1024 }
+    private var maxBacklog: Int {
+        writer.highWaterMark + max(reader.maxPacketSize, context.settings.maxPacketSize) + 64 * 1024
+    }
 
     private func pauseForBacklog() {
         if !pauseReasons.contains(.backlog), !state.hasEnded, reader.remainder == nil { pause(for: .backlog) }

@@ -11,6 +11,8 @@ final class PacketReader {
         let bytes = OutputBuffer(capacity: 0)
     }
 
+    /// A connection keeps the limit that it began with, which its client may have been told.
+    let maxPacketSize: Int
     var remainder: Remainder?
     private(set) var traffic = ConnectionTraffic()
     /// Monotonic milliseconds at which the client last showed that it is alive.
@@ -24,6 +26,7 @@ final class PacketReader {
 
     init(context: ShardContext) {
         self.context = context
+        maxPacketSize = context.settings.maxPacketSize
         lastActivity = context.now
     }
 
@@ -36,10 +39,10 @@ final class PacketReader {
 
     @inline(__always)
     func receive(_ bytes: Bytes, for connection: Connection) {
-        traffic.bytes &+= bytes.count
+        traffic.countTransfer(bytes: bytes.count)
         if let pending {
             // A transport may read a paused socket when a write fails, while the peer keeps filling it.
-            guard pending.count < context.settings.maxPacketSize + ConnectionTable.maxAbandonedBytes else {
+            guard pending.count < maxPacketSize + ConnectionTable.maxAbandonedBytes else {
                 return connection.abort("tcp_closed")
             }
             pending.append(bytes)
@@ -101,7 +104,7 @@ final class PacketReader {
                 guard let header = try FrameHeader.read(rest, version: version) else { break }
                 current = header.type
                 let size = header.headerLength + header.remainingLength
-                if size > maxPacketSize(in: state) {
+                if size > sizeLimit(in: state) {
                     throw tooLarge(size, Bytes(rebasing: rest[header.headerLength...]), in: state)
                 }
                 if state != .connected { try Self.checkHandshakePacket(header.type, in: state) }
@@ -128,15 +131,14 @@ final class PacketReader {
 
     /// An unauthenticated client gets a lower limit.
     @inline(__always)
-    private func maxPacketSize(in state: ConnectionState) -> Int {
-        let limit = context.settings.maxPacketSize
-        return state == .connected ? limit : min(limit, ListenerContext.maximumConnectSize)
+    private func sizeLimit(in state: ConnectionState) -> Int {
+        state == .connected ? maxPacketSize : min(maxPacketSize, ListenerContext.maximumConnectSize)
     }
 
     private func tooLarge(_ size: Int, _ body: Bytes, in state: ConnectionState) -> ProtocolViolation {
         var violation = ProtocolViolation(
             .packetTooLarge, clause: "MQTT-3.1.2-24",
-            "The packet size of \(size) bytes exceeds the maximum of \(maxPacketSize(in: state)).")
+            "The packet size of \(size) bytes exceeds the maximum of \(sizeLimit(in: state)).")
         // A client whose first bytes show MQTT 5 gets a CONNACK.
         if state == .awaitingConnect, body.starts(with: [0, 4] + "MQTT".utf8 + [5]) { violation.connackVersion = .v5 }
         return violation

@@ -304,7 +304,7 @@ final class PacketWriter {
         }
         let accepted = max(0, size - buffer.count)
         context.counters.bytesSent.add(accepted)
-        traffic.bytes &+= accepted
+        traffic.countTransfer(bytes: accepted)
         if accepted > 0 { lastProgress = context.now }
         if !buffer.isEmpty, !isStalled { beginStall() }
         return accepted

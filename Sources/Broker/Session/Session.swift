@@ -237,6 +237,7 @@ struct ConnectSummary {
     var version: ProtocolVersion
     /// Seconds.
     var keepAlive: UInt16
+    var isBridge = false
 }
 
 /// A will as it waits in the session. [MQTT-3.1.2-8]

@@ -35,6 +35,10 @@ package struct ClientRecord: ControlMessage {
     package var health: Health?
     /// The session's denied messages, subscriptions and wills; nil from a node that does not count them.
     package var refusals: [RefusalRecord]?
+    /// By EMQX's names; 0 for no limit. Nil from a node of an earlier version, like the next two.
+    package var limits: [String: Int]?
+    package var isBridge: Bool?
+    package var durable: Bool?
 
     /// For ``Window/after``.
     package var cursor: [String] { [node, clientid] }
@@ -53,12 +57,17 @@ extension ClientRecord {
         ]
         for (side, counts) in [("recv", client.received), ("send", client.sent)] {
             traffic["\(side)_pkt"] = counts.packets
+            traffic["\(side)_cnt"] = counts.transfers
             traffic["\(side)_oct"] = counts.bytes
             for qos in 0..<3 {
                 traffic["\(side)_msg.qos\(qos)"] = counts.messages[qos]
                 traffic["\(side)_msg", default: 0] += counts.messages[qos]
             }
         }
+        let limits = [
+            "inflight_max": client.limits.inflight, "mqueue_max": client.limits.queued,
+            "awaiting_rel_max": client.limits.awaitingRelease, "subscriptions_max": client.limits.subscriptions,
+        ].mapValues { $0 == .max ? 0 : $0 }
         self.init(
             node: node, clientid: client.clientID, username: client.username, peername: client.peerName,
             ipAddress: client.peerHost,
@@ -75,7 +84,8 @@ extension ClientRecord {
             clientAttrs: client.attributes.isEmpty ? nil : client.attributes,
             mountpoint: client.mountpoint.isEmpty ? nil : client.mountpoint,
             shard: client.shard, traffic: traffic, health: .ofSubscriber(client.subscriber),
-            refusals: statistics.denials.entries.map(RefusalRecord.init).merged)
+            refusals: statistics.denials.entries.map(RefusalRecord.init).merged, limits: limits,
+            isBridge: client.isBridge, durable: client.isPersistent)
     }
 }
 

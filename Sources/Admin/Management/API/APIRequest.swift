@@ -56,9 +56,10 @@ final class APIRequest {
 
     func string(_ name: String) -> String? { strings(name)?.last }
 
-    /// The values of a parameter that may be repeated.
+    /// The values of a parameter that may be repeated. An empty `like_…` counts as absent, since search forms send it.
     func strings(_ name: String) -> [String]? {
-        let values = head.query.filter { $0.name == name }.map(\.value)
+        let values = head.query.filter { $0.name == name && !($0.value.isEmpty && name.hasPrefix("like_")) }.map(
+            \.value)
         return values.isEmpty ? nil : values
     }
 

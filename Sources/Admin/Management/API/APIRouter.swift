@@ -48,8 +48,8 @@ struct APIRouter: Sendable {
             })
         else {
             guard !matches.isEmpty else {
-                return .reply(
-                    APIError(404, "NOT_FOUND", "there is no such route; /api-docs/swagger.json lists them").reply)
+                let advice = RouteAdvice.message(for: head.path) { entries["api/v5/" + $0] != nil }
+                return .reply(APIError(404, "NOT_FOUND", advice).reply)
             }
             let allowed = Set(matches.map(\.route.method.rawValue)).sorted().joined(separator: ", ")
             return .reply(.methodNotAllowed(allowed))

@@ -51,7 +51,7 @@ enum BanRoutes {
     ]
 
     private static func matcher(_ name: String, _ text: String) throws(ControlError) -> (String) -> Bool {
-        if name.hasPrefix("like_") { return { text.isEmpty || Array($0.utf8).firstRange(of: text.utf8) != nil } }
+        if name.hasPrefix("like_") { return { Array($0.utf8).firstRange(of: text.utf8) != nil } }
         guard name == "peerhost" else { return { $0.utf8.elementsEqual(text.utf8) } }
         guard let address = NetworkAddress(text) else { throw ControlError(.invalid, "peerhost must be an IP address") }
         return { NetworkAddress($0) == address }

@@ -110,13 +110,16 @@ enum ClientRoutes {
                 Int($0) ?? Timestamp.nanoseconds($0).map { Int($0 / 1_000_000) }
             }
         }
+        let state = try request.value("conn_state", "connected, idle or disconnected") {
+            ["connected", "idle", "disconnected"].contains($0) ? $0 : nil
+        }
         return try ClientFilter(
-            clientids: request.strings("clientid"), likeClientid: request.string("like_clientid"),
+            // An idle connection has not sent its CONNECT, so it is not a client.
+            clientids: state == "idle" ? [] : request.strings("clientid"),
+            likeClientid: request.string("like_clientid"),
             usernames: request.strings("username"),
             likeUsername: request.string("like_username"), ipAddress: request.string("ip_address"),
-            connected: request.value("conn_state", "connected or disconnected") {
-                ["connected": true, "disconnected": false][$0]
-            },
+            connected: state.map { $0 == "connected" },
             cleanStart: request.boolean("clean_start"), protoVer: request.integer("proto_ver", in: 3...5),
             createdSince: time("gte_created_at"),
             createdUntil: time("lte_created_at"), connectedSince: time("gte_connected_at"),
@@ -152,6 +155,12 @@ enum ClientRoutes {
         members["refusals"] = try client.refusals.map { try JSONValue(record: $0) }
         members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
+        for (name, limit) in client.limits ?? [:] {
+            members[name] = limit == 0 && name != "mqueue_max" ? "infinity" : .integer(limit)
+        }
+        members["peerport"] = members["port"]
+        members["is_bridge"] = client.isBridge.map(JSONValue.boolean)
+        members["durable"] = client.durable.map(JSONValue.boolean)
         guard let fields = request.strings("fields")?.flatMap({ $0.split(separator: ",") }), !fields.contains("all")
         else { return .object(members) }
         return .object(members.filter { fields.contains($0.key[...]) })

@@ -6,7 +6,7 @@ import Sessions
 
 /// The optional part of a ``SessionRecord``: the client's current or last connection, its attributes and its mountpoint.
 struct SessionDetails {
-    let lastConnect: ConnectSummary
+    private(set) var lastConnect: ConnectSummary
     let peerName: String
     let attributes: ClientAttributes
     let mountpoint: String
@@ -27,6 +27,7 @@ struct SessionDetails {
         (peerName, mountpoint) = (reader.text(), reader.text())
         let json = reader.text()
         attributes = ClientAttributes(json.isEmpty ? nil : JSONValue(Array(json.utf8)))
+        lastConnect.isBridge = !reader.isAtEnd && reader.flag()
         guard !reader.hasFailed else { return nil }
     }
 
@@ -36,5 +37,7 @@ struct SessionDetails {
         for text in [peerName, mountpoint, attributes.isEmpty ? "" : attributes.json.text] {
             buffer.append(counted: text)
         }
+        // Earlier versions ignore it.
+        if lastConnect.isBridge { buffer.append(flag: true) }
     }
 }
