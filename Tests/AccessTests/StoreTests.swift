@@ -115,10 +115,13 @@ struct StoreTests {
     }
 
     @Test func `a client that goes too often in the window is noticed once`() {
-        let detector = FlappingDetector(maximum: 3, window: 1000)
-        #expect([0, 10, 20, 30].map { detector.disconnected("a", now: $0) } == [false, false, true, false])
-        #expect([0, 600, 1200, 1300].map { detector.disconnected("b", now: $0) } == [false, false, false, false])
-        #expect(detector.disconnected("b", now: 1400))
+        let detector = FlappingDetector()
+        func flaps(_ client: String, _ now: Int64) -> Bool {
+            detector.disconnected(client, now: now, maximum: 3, window: 1000)
+        }
+        #expect([0, 10, 20, 30].map { flaps("a", $0) } == [false, false, true, false])
+        #expect([0, 600, 1200, 1300].map { flaps("b", $0) } == [false, false, false, false])
+        #expect(flaps("b", 1400))
     }
 }
 

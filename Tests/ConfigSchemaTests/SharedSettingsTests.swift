@@ -39,7 +39,7 @@ import Testing
 
     @Test func `only keys that reach the shards are live`() {
         let roots = Set(BrokerConfiguration.liveKeys.map { $0.prefix { $0 != "." } })
-        #expect(roots == ["mqtt", "retainer"])
+        #expect(roots == ["mqtt", "retainer", "topic_metrics", "flapping_detect"])
     }
 
     @Test func `a node starts with what its data directory has`() throws {

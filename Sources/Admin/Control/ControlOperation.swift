@@ -110,6 +110,7 @@ package enum ControlOperations {
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
         ForgetKeyOperations.all, PayloadOperations.all, TransformationOperations.all, DoctorOperations.all,
         LoginCheck.all, DelayedOperations.all, RetainedPreviews.all, SecretOperations.all,
+        TopicMetricOperations.all, ZoneSettings.all,
     ].flatMap { $0 }
 }
 

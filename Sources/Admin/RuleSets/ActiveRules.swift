@@ -84,7 +84,6 @@ package final class ActiveRules: Sendable {
     package let runtime: SinkRuntime
     private let host: RuleHost
     private let sources: SourceService
-    private let rowSizes: RowSizeCheck
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
@@ -92,13 +91,17 @@ package final class ActiveRules: Sendable {
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
         host = RuleHost(broker)
+        let followPacketSize: @Sendable () -> Void = { [host, limits = options.deadLetters] in
+            host.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: host.maxPacketSize)
+            RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger).check(limits)
+        }
+        broker.observePacketSize(followPacketSize)
+        followPacketSize()
         host.supervise(deadLetters: options.deadLetters)
         adapt = options.adapt
         self.logger = logger
         sources = SourceService(host, runtime: broker.runtime, logger: logger)
         broker.onClosingClients { [sources] in sources.stop() }
-        rowSizes = RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger)
-        rowSizes.check(options.deadLetters)
         runtime = SinkRuntime(
             queues: host.queues, publish: host.publisher,
             poller: broker.hasThreads ? nil : NoPoller(),
@@ -106,7 +109,7 @@ package final class ActiveRules: Sendable {
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
         environment.nodeName = broker.name
         environment.runtime = broker.runtime
-        environment.largestRowBytes = rowSizes.largestRowBytes
+        environment.largestRowBytes = RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger).largestRowBytes
         environment.setAlarm = { [alarms = broker.alarms] in alarms.set($0, to: $1) }
         environment.mqttSessions = sources.sessions
         self.environment = environment
@@ -150,7 +153,7 @@ package final class ActiveRules: Sendable {
                     handle.map { (entry.key, $0) }
                 }
                 state.installs += 1
-                rowSizes.check(plan, after: state.plan)
+                RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger).check(plan, after: state.plan)
                 state.plan = plan
                 state.backlogChanges = changes.backlog
                 state.descriptions = SinkDescription.all(in: loaded)

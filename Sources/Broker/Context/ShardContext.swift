@@ -25,6 +25,8 @@ final class ShardContext {
     /// For log lines that clients can cause.
     let lines: LogThrottle
     private(set) var settings: MQTTZone
+    /// Nil while `topic_metrics` is empty.
+    var countedTopics: CountedTopics?
     var random: RandomSource
     /// In this tick a client's queue was sent only in part, so its rate depends on how soon its answers are read.
     var hasThrottledClient = false

@@ -33,13 +33,16 @@ final class Delivery {
         if message.traits.isRetained { retained.late.noteRouted(message.id, to: route) }
         let targets = route.targets
         for position in 0..<targets.count {
-            deliver(message, &publication, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch)
+            deliver(
+                message, &publication, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch,
+                mayBeCounted: route.isCounted)
         }
     }
 
     @inline(__always)
     func deliver(
-        _ message: MessageView, _ publication: inout Publication, target: UnsafePointer<LocalTarget>, epoch: UInt64
+        _ message: MessageView, _ publication: inout Publication, target: UnsafePointer<LocalTarget>, epoch: UInt64,
+        mayBeCounted: Bool = true
     ) {
         // A message that was routed before the session moved reaches it through its previous shard.
         guard target.pointee.movedAt <= epoch else { return }
@@ -55,16 +58,17 @@ final class Delivery {
                 message, &publication, qos: context.settings.grantedQoS(message.traits.qos, target.pointee.qos),
                 // [MQTT-3.3.1-12] [MQTT-3.3.1-13] [MQTT3-3.3.1-9]
                 isRetained: target.pointee.retainAsPublished && message.traits.isRetained,
-                identifiers: target.pointee.identifiers, session: session)
+                identifiers: target.pointee.identifiers, session: session, mayBeCounted: mayBeCounted)
         }
     }
 
     /// Sends a message to a session's client, or queues it in the session. [MQTT-4.5.0-1] [MQTT3-3.1.2-5]
     /// [MQTT3-4.5.0-1]
+    /// - Parameter mayBeCounted: false if the route shows that `topic_metrics` lacks the topic.
     @inline(__always)
     func offer(
         _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
-        identifiers: SubscriptionIdentifiers, session: Session
+        identifiers: SubscriptionIdentifiers, session: Session, mayBeCounted: Bool = true
     ) {
         context.assertConfined()
         guard session.attachedShard == context.index else {
@@ -76,7 +80,7 @@ final class Delivery {
         let isSent = session.unretainedWriter?._withUnsafeGuaranteedRef { writer in
             transmitAtOnce(
                 message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session,
-                writer: writer)
+                writer: writer, mayBeCounted: mayBeCounted)
         }
         if isSent ?? false { return }
         queue(message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session)
@@ -86,7 +90,7 @@ final class Delivery {
     @inline(__always)
     private func transmitAtOnce(
         _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
-        identifiers: SubscriptionIdentifiers, session: Session, writer: PacketWriter
+        identifiers: SubscriptionIdentifiers, session: Session, writer: PacketWriter, mayBeCounted: Bool
     ) -> Bool {
         guard !writer.isClosed, writer.hasRoom else { return false }
         if qos == 0 {
@@ -94,13 +98,13 @@ final class Delivery {
             guard session.queue.unacknowledged == 0, !session.retainedBacklog.hasUnacknowledged else { return false }
             transmit(
                 message, message: nil, qos: 0, isRetained: isRetained, identifiers: identifiers, session: session,
-                writer: writer)
+                writer: writer, mayBeCounted: mayBeCounted)
             return true
         }
         guard !session.hasWaiting, session.hasWindow(on: writer), !session.inflight.hasResends else { return false }
         transmit(
             message, message: publication.copy(of: message), qos: qos, isRetained: isRetained,
-            identifiers: identifiers, session: session, writer: writer)
+            identifiers: identifiers, session: session, writer: writer, mayBeCounted: mayBeCounted)
         return true
     }
 
@@ -110,7 +114,7 @@ final class Delivery {
     @inline(__always)
     private func transmit(
         _ view: MessageView, message: Message?, qos: UInt8, isRetained: Bool, identifiers: SubscriptionIdentifiers,
-        session: Session, writer: PacketWriter
+        session: Session, writer: PacketWriter, mayBeCounted: Bool = true
     ) {
         var packetIdentifier: UInt16 = 0
         if qos > 0, let message {
@@ -127,6 +131,7 @@ final class Delivery {
             return
         }
         session.statistics.delivered += 1
+        if mayBeCounted { context.countedTopics?.find(view.topic)?.countDelivered(qos: qos) }
         if rules.wantsDelivered {
             let delivery = DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first)
             rules.messageDelivered(view, as: delivery, session: session)
@@ -276,11 +281,11 @@ final class Delivery {
         let fits = writer.send(
             message.view, qos: entry.qos, isRetained: entry.isRetained, isDuplicate: true,
             packetIdentifier: entry.packetIdentifier, identifiers: entry.identifiers)
-        if !fits {
+        guard fits else {
             session.inflight.discard(entry.packetIdentifier)
-            drops.dropped(message.view, as: entry.delivery, session: session, reason: .tooLarge)
-        } else if rules.wantsDelivered {
-            rules.messageDelivered(message.view, as: entry.delivery, session: session)
+            return drops.dropped(message.view, as: entry.delivery, session: session, reason: .tooLarge)
         }
+        context.countedTopics?.find(message.view.topic)?.countDelivered(qos: entry.qos)
+        if rules.wantsDelivered { rules.messageDelivered(message.view, as: entry.delivery, session: session) }
     }
 }

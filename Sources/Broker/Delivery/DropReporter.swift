@@ -87,6 +87,7 @@ final class DropReporter {
     @inline(never)
     func dropped(_ message: MessageView, reason: MessageDropReason) {
         counters.countMessagesDropped(reason)
+        context.countedTopics?.find(message.topic)?.countDropped()
         if rules.wantsDropped { rules.messageDropped(message, reason: reason.text) }
     }
 

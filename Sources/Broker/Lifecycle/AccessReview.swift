@@ -90,13 +90,15 @@ final class AccessReview {
 
     /// Counts a disconnection, and bans a client that disconnects too often. [EMQX flapping_detect]
     func detectFlapping(_ clientID: String) {
-        guard let access, let flapping = access.flapping, !context.isDraining,
-            flapping.disconnected(clientID, now: context.now)
+        let flapping = context.settings.flapping
+        guard flapping.isEnabled, let access, !context.isDraining,
+            access.flapping.disconnected(
+                clientID, now: context.now, maximum: flapping.maximumCount, window: flapping.window.milliseconds)
         else { return }
         let seconds = context.wall / 1000
         let ban = Ban(
             kind: .clientID, who: clientID, by: "flapping detector", reason: "too many disconnections", at: seconds,
-            until: seconds + max(1, access.settings.flapping.banTime.milliseconds / 1000))
+            until: seconds + max(1, flapping.banTime.milliseconds / 1000))
         context.lines.warning(
             "A flapping client was banned.", metadata: ["client.id": "\(clientID.escaped)"])
         do throws(AccessFailure) { try access.bans.addOwn(ban) } catch {

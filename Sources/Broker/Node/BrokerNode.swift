@@ -26,6 +26,7 @@ package final class BrokerNode: @unchecked Sendable {
     /// False if an ``EmbeddedBroker`` runs it.
     package let hasThreads: Bool
     private let sourceStop = Mutex<(@Sendable () -> Void)?>(nil)
+    private let packetSizeObserver = Mutex<(@Sendable () -> Void)?>(nil)
     let settings: MQTTZone
     let core: NodeCore
     let peaks = StatisticPeaks()
@@ -67,6 +68,7 @@ package final class BrokerNode: @unchecked Sendable {
     package var certificateAlarms: CertificateAlarms { core.certificateAlarms }
     /// What the broker itself knows of the node's state.
     package var conditions: NodeConditions { services.conditions }
+    package var topicMetrics: TopicMetrics { services.topicMetrics }
     var services: NodeServices { core.services }
     var persistence: PersistentNode { core.persistence }
     /// Nil allows every client everything.
@@ -88,9 +90,21 @@ package final class BrokerNode: @unchecked Sendable {
     /// Applies a zone that differs from the active one only in `live` keys. Values announced to a connected client stay
     /// valid for it. Any thread.
     package func adopt(_ zone: MQTTZone) {
+        topicMetrics.adopt(zone.topics.counted.values, wall: runtime.read().wall)
+        if services.maxPacketSize.exchange(zone.maxPacketSize, ordering: .relaxed) != zone.maxPacketSize {
+            packetSizeObserver.withLock { $0 }?()
+        }
         // For shards that are being built.
         adoptedZone.withLock { $0 = zone }
         for shard in shards { shard.execute { $0.adopt(zone) } }
+    }
+
+    /// Waits until the shards have applied the zone. Not for a shard's thread.
+    package func awaitZone() throws(ShardTimeout) { _ = try collect { _ in [Int]() } }
+
+    /// - Parameter changed: called on any thread when `mqtt.max_packet_size` has changed.
+    package func observePacketSize(_ changed: @escaping @Sendable () -> Void) {
+        packetSizeObserver.withLock { $0 = changed }
     }
 
     // MARK: Start
@@ -171,7 +185,9 @@ package final class BrokerNode: @unchecked Sendable {
         for options in listeners {
             let listener: Listener
             do {
-                listener = try Listener(options, maxPacketSize: settings.maxPacketSize, logger: logger)
+                listener = try Listener(options, logger: logger) { [services] in
+                    services.maxPacketSize.load(ordering: .relaxed)
+                }
             } catch {
                 throw ListenerError(id: options.id, problem: "\(error)")
             }

@@ -51,6 +51,7 @@ final class Housekeeper: @unchecked Sendable {
         let time = node.services.runtime.read()
         reportClockStep(node.clock.system.read())
         node.peaks.note(node.gauges)
+        node.topicMetrics.sample(now: time.now)
         boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
         flushThrottledLines(now: time.now)
         updateAccessAlarms()

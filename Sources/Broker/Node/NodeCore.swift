@@ -13,7 +13,6 @@ final class NodeCore: @unchecked Sendable {
     let services: NodeServices
     let alarms: AlarmTable
     let certificateAlarms: CertificateAlarms
-    let maxPacketSize: Int
     let persistence: PersistentNode
     let queues: RowQueues
     let rules: RuleDistributor
@@ -34,7 +33,6 @@ final class NodeCore: @unchecked Sendable {
         services = NodeServices(options, access: access, runtime: runtime, logger: logger)
         alarms = AlarmTable(options.alarm, logger: logger)
         certificateAlarms = CertificateAlarms(alarms)
-        maxPacketSize = options.mqtt.maxPacketSize
         let timeouts = QueueTimeouts(sender: options.timeouts.sender, commit: options.timeouts.commit)
         queues = RowQueues(node: options.name, timeouts: timeouts, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }

@@ -108,6 +108,7 @@ final class PublishPipeline {
 
     @inline(__always)
     private func deliver(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool {
+        if route.isCounted { context.countedTopics?.find(message.topic)?.countPublished(qos: message.traits.qos) }
         if route.hasStoredSubscribers(qos: message.traits.qos, context.settings)
             || congestion.lacksFilters && message.traits.qos > 0
         {
@@ -127,6 +128,7 @@ final class PublishPipeline {
             if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
             // [EMQX metrics: messages.dropped]
             if !message.topic.starts(with: "$SYS/".utf8) { context.counters.countMessagesDropped(.noSubscribers) }
+            if route.isCounted { context.countedTopics?.find(message.topic)?.countDropped() }
             if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "no_subscribers") }
             return false
         }

@@ -5,7 +5,7 @@ import RuleEngine
 ///
 /// The cache owns the routes, so a result is valid until the next look-up.
 final class RouteResolver {
-    private let shard: Int
+    private let context: ShardContext
     private let router: Router
     private let rules: ShardRules
     private let retained: RetainedStore
@@ -13,9 +13,9 @@ final class RouteResolver {
     /// Whether any topic has that format.
     private(set) var declaresSparkplug = false
 
-    init(shard: Int, router: Router, rules: ShardRules, retained: RetainedStore) {
+    init(router: Router, rules: ShardRules, retained: RetainedStore, context: ShardContext) {
         self.retained = retained
-        self.shard = shard
+        self.context = context
         self.router = router
         self.rules = rules
     }
@@ -26,7 +26,10 @@ final class RouteResolver {
     /// The miss path: asks the router.
     @inline(never)
     func read(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route> {
-        let route = cache.match(topic, hash: hash, router: router, shard: shard) { rules.runner(for: $0, topic: topic) }
+        let route = cache.match(topic, hash: hash, router: router, shard: context.index) {
+            rules.runner(for: $0, topic: topic)
+        }
+        route.isCounted = context.countedTopics?.find(topic, hash: hash) != nil
         let isDeclared = route.checks?.sparkplug != nil
         route.needsBirths =
             (isDeclared || followsBirths) && SparkplugTopic(topic).map { isDeclared || $0.isBirth } == true
@@ -47,6 +50,13 @@ final class RouteResolver {
         let hash = topicHash(topic)
         let generation = router.wildGeneration.load(ordering: .acquiring) &+ router.exactGeneration(hash)
         return route.generation == generation ? route : read(topic, hash: hash).takeUnretainedValue()
+    }
+
+    /// Applies changed `topic_metrics`.
+    func adopt(_ topics: CountedTopics?) {
+        guard topics !== context.countedTopics else { return }
+        context.countedTopics = topics
+        router.wildGeneration.wrappingAdd(1, ordering: .acquiringAndReleasing)
     }
 
     /// Releases outdated routes, and so the sessions that they retain.

@@ -139,6 +139,8 @@ final class Route {
     private(set) var transforms = false
     /// Whether its messages are Sparkplug births, or may have aliases. The resolver sets it after each match.
     var needsBirths = false
+    /// Whether `topic_metrics` has the topic. The resolver sets it too.
+    var isCounted = false
     /// Not an array, whose reference would be counted for each message.
     private var storage = UnsafeMutableBufferPointer<LocalTarget>(start: nil, count: 0)
     private var targetCount = 0

@@ -4,9 +4,7 @@ import RowQueue
 
 /// Connects the sinks' dead letters to the node's limits and alarms.
 enum DeadLetterOutlets {
-    static func apply(_ limits: DeadLetterSettings, to letters: DeadLetterQueue, maxPacketSize: Int, alarms: AlarmTable)
-    {
-        letters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: maxPacketSize)
+    static func apply(_ limits: DeadLetterSettings, to letters: DeadLetterQueue, alarms: AlarmTable) {
         letters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) { losses in
             let alarm = Alarms.actions.deadLettersDropped
             let problem = losses.map {

@@ -11,7 +11,7 @@ package struct RuleHost: Sendable {
     package let queues: RowQueues
     package let state: StateService
     package let certificateAlarms: CertificateAlarms
-    package let maxPacketSize: Int
+    private let services: NodeServices
     private let distributor: RuleDistributor
     private let alarms: AlarmTable
     private let sourceLog: SharedRowLog?
@@ -22,15 +22,17 @@ package struct RuleHost: Sendable {
         queues = node.queues
         state = node.state
         certificateAlarms = node.certificateAlarms
-        maxPacketSize = node.maxPacketSize
+        services = node.services
         distributor = node.rules
         alarms = node.alarms
         sourceLog = node.sourceLog
     }
 
+    package var maxPacketSize: Int { services.maxPacketSize.load(ordering: .relaxed) }
+
     /// Applies the dead letters' limits, and connects the queues to the node's alarms. Call it once.
     package func supervise(deadLetters limits: DeadLetterSettings) {
-        DeadLetterOutlets.apply(limits, to: queues.deadLetters, maxPacketSize: maxPacketSize, alarms: alarms)
+        DeadLetterOutlets.apply(limits, to: queues.deadLetters, alarms: alarms)
         queues.observeAlarms(SinkAlarms(alarms).update)
     }
 

@@ -3,6 +3,7 @@ import Buffers
 import Logging
 import Mesh
 import RuleEngine
+import Synchronization
 
 /// What all shards of a node share. Every member is thread-safe.
 final class NodeServices: @unchecked Sendable {
@@ -26,6 +27,9 @@ final class NodeServices: @unchecked Sendable {
     let refusals: RefusalLog
     let denials = Denials()
     let losses: SessionLossAlarms
+    let topicMetrics = TopicMetrics()
+    /// The active value, for threads other than the shards'.
+    let maxPacketSize: Atomic<Int>
 
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
@@ -40,6 +44,8 @@ final class NodeServices: @unchecked Sendable {
         lines = LogThrottle(logger)
         refusals = RefusalLog(logger)
         losses = SessionLossAlarms(logger: logger)
+        maxPacketSize = Atomic(mqtt.maxPacketSize)
+        topicMetrics.adopt(mqtt.topics.counted.values, wall: runtime.read().wall)
     }
 
     func makeContext(index: Int, of count: Int, settings: MQTTZone) -> ShardContext {

@@ -57,6 +57,7 @@ final class Shard: @unchecked Sendable {
     private let output: OutputQueue
     let authorizer: Authorizer
     private let acknowledgementTimers: AcknowledgementTimers
+    private let topicMetrics: TopicMetrics
     private var incoming: [OutputBuffer] = []
     private var ticksUntilSweep = sweepInterval
 
@@ -68,6 +69,8 @@ final class Shard: @unchecked Sendable {
         runtime = node.runtime
         let (router, registry, access) = (node.router, node.registry, node.access)
         self.context = context
+        topicMetrics = node.topicMetrics
+        context.countedTopics = topicMetrics.table
         self.persistence = persistence?.lifecycle
         committer = persistence?.committer
         commits = persistence?.commits
@@ -96,7 +99,7 @@ final class Shard: @unchecked Sendable {
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
             queues: persistence?.queues, forwarding: forwarding, context: context)
 
-        routes = RouteResolver(shard: context.index, router: router, rules: rules.sets, retained: node.retained)
+        routes = RouteResolver(router: router, rules: rules.sets, retained: node.retained, context: context)
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
             context: context)
@@ -223,6 +226,7 @@ final class Shard: @unchecked Sendable {
     func adopt(_ zone: MQTTZone) {
         context.adopt(zone)
         acknowledgementTimers.settingsChanged()
+        routes.adopt(topicMetrics.table)
     }
 
     // MARK: The tick

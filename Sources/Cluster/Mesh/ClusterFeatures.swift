@@ -29,4 +29,6 @@ package enum ClusterFeatures {
     package static let ruleVersion2: UInt32 = 9
     /// Nodes number the batches that have QoS 1 or 2 messages, and resend them after an outage.
     package static let outages: UInt32 = 9
+    /// Nodes know `topic_metrics`, and apply the keys of `/configs/global_zone` without a restart.
+    package static let liveSettings: UInt32 = 9
 }

@@ -108,6 +108,7 @@ package struct BrokerConfiguration: Sendable {
                 usesTLS: listener.tls != nil, authenticators: listener.authenticators,
                 listsAuthenticators: list?.items?.isEmpty == false, mountpoint: listener.mountpoint)
         }
+        mqtt.flapping = access.flapping
         access.names.usesUsernameAsClientID = mqtt.useUsernameAsClientID
         access.names.usesCertificateAsClientID = mqtt.certificateAsClientID != .disabled
         access.names.usesCertificateAsUsername = mqtt.certificateAsUsername != .disabled

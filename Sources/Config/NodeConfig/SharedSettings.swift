@@ -113,15 +113,16 @@ package struct SharedSettings: Sendable, Equatable {
     /// The text of the file.
     package var yaml: String {
         var text = "# Set for all nodes with `sluice ctl conf set`; changes here are lost.\n"
-        var open: [Substring] = []
+        var open: [String] = []
         // By parts, so that a key's inner ones stand together.
-        for (parts, value) in values.map({ ($0.key.split(separator: "."), $0.value) }).sorted(by: { a, b in
+        for (parts, value) in values.map({ ($0.key.split(separator: ".").map(String.init), $0.value) }).sorted(by: {
+            a, b in
             a.0.lexicographicallyPrecedes(b.0)
         }) {
             let shared = zip(open, parts.dropLast()).prefix { $0 == $1 }.count
             for depth in shared..<parts.count {
                 let isLast = depth == parts.count - 1
-                let name = jsonQuoted(String(parts[depth]))
+                let name = jsonQuoted(parts[depth])
                 text += String(repeating: "  ", count: depth) + name + (isLast ? ": \(value)\n" : ":\n")
             }
             open = parts.dropLast()

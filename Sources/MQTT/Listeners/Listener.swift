@@ -13,7 +13,7 @@ package final class Listener: Sendable {
 
     /// Blocks on the certificate files.
     /// - Throws: what is wrong with which file.
-    package init(_ options: ListenerOptions, maxPacketSize: Int, logger: Logger) throws {
+    package init(_ options: ListenerOptions, logger: Logger, maxPacketSize: @escaping @Sendable () -> Int) throws {
         self.options = options
         context = ListenerContext(options, logger: logger)
         certificates = try options.tls.map { try TLSCertificates($0) }

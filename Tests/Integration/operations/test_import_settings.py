@@ -20,6 +20,7 @@ def imported(tmp_path):
     [
         ('listeners.tcp.six.bind = ":::2103"', 'bind: "[::]:2103"'),
         ('dashboard.listeners.http.bind = "::1:2104"', 'bind: "[::1]:2104"'),
+        ('topic_metrics = [{topic = "a"}, {topic = "hall/door"}]', "topic_2: hall/door"),
         ("mqtt.idle_timeout = 20000", "idle_timeout: 20000ms"),
         ('listeners.tcp.default.tcp_options.send_timeout = "500"', "send_timeout: 500ms"),
         ("broker.shared_subscription_strategy = sticky", "shared_subscription_strategy: sticky"),

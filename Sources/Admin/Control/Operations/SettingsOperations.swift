@@ -1,7 +1,10 @@
 import Access
 import AccessBackends
+import Broker
 import ConfigSchema
 package import JSONTree
+import Membership
+import Mesh
 import NodeConfig
 
 /// The node's configuration, and the settings for all nodes. Secrets are masked. [EMQX ctl: conf]
@@ -51,7 +54,7 @@ package enum SettingsOperations {
         package var unset: [String]
     }
 
-    static let all: [any AnyControlOperation] = [show, keys, shared, set, unset, load]
+    static let all: [any AnyControlOperation] = [show, keys, shared, set, unset, load, awaitApplied]
 
     package static let show = ControlOperation<Query, Shown>.query("conf.show") { plane, _, query in
         let report = plane.settings.report
@@ -165,7 +168,30 @@ package enum SettingsOperations {
             afterRestart: waiting, unset: unset)
     }
 
-    private static func value(_ json: String) throws(ControlError) -> JSONValue {
+    /// Changes live keys, and waits for the nodes that answer, so that the caller's next message meets the change on any of them.
+    static func changeLive(_ changes: [String: String?], _ plane: ControlPlane, as caller: Caller) throws {
+        try plane.settings.requireFeatureLevel(ClusterFeatures.liveSettings)
+        _ = try change(changes, plane)
+        let version = plane.cluster?.store.state.configurationVersion ?? 0
+        _ = try plane.gather(awaitApplied, AppliedVersion(version: version), as: caller)
+    }
+
+    struct AppliedVersion: ControlMessage {
+        var version: UInt64
+    }
+
+    private static let awaitApplied = ControlOperation<AppliedVersion, Done>.query("conf.await", .administer) {
+        plane, _, wanted in
+        let runtime = plane.node.runtime
+        _ = runtime.wait(until: runtime.now + 2000, every: 2) {
+            plane.cluster.map { $0.store.state.configurationVersion >= wanted.version } ?? true
+        }
+        plane.settings.applyClusterState()
+        try plane.node.awaitZone()
+        return Done()
+    }
+
+    static func value(_ json: String) throws(ControlError) -> JSONValue {
         guard let value = JSONValue(Array(json.utf8)) else {
             throw ControlError(.failed, "the configuration cannot be shown as JSON")
         }

@@ -90,6 +90,13 @@ package final class SettingsDeployment: Sendable {
 
     // MARK: Changes
 
+    /// This node's configuration after the changes; nil if it would be invalid.
+    func preview(_ changes: [String: String?]) -> BrokerConfiguration? {
+        load(state.withLock { $0.shared }.changed(changes)).configuration
+    }
+
+    func requireFeatureLevel(_ level: UInt32) throws(ControlError) { try follower.requireFeatureLevel(level) }
+
     /// Sets keys for all nodes; nil unsets one.
     /// - Returns: the keys that take effect at each node's next start.
     func change(_ changes: [String: String?]) throws(Failure) -> [String] {
@@ -109,8 +116,8 @@ package final class SettingsDeployment: Sendable {
     private func commit(_ changes: [String: String?]) throws(Failure) {
         // Settings that this node has not applied do not block other changes.
         let applied = state.withLock { $0.shared }.changed(changes)
-        let configuration = try loaded(applied)
-        try checkClosesNoListener(applied)
+        let (configuration, problems) = try loaded(applied)
+        try checkClosesNoListener(problems)
         guard let store = follower.store else { return try adopt(applied, configuration) }
         if store.state.settings == nil {
             guard follower.isOldest(in: store.state) else {
@@ -138,20 +145,19 @@ package final class SettingsDeployment: Sendable {
         follower.refresh()
     }
 
-    private func loaded(_ shared: SharedSettings) throws(Failure) -> BrokerConfiguration {
+    private func loaded(_ shared: SharedSettings) throws(Failure) -> (
+        configuration: BrokerConfiguration, problems: [ConfigProblem]
+    ) {
         let loaded = load(shared)
         guard let configuration = loaded.configuration else { throw .invalid(Self.errors(loaded)) }
-        return configuration
+        return (configuration, loaded.problems)
     }
 
     /// A node starts with a listener that waits for its authenticator, but a change must not create one.
-    private func checkClosesNoListener(_ changed: SharedSettings) throws(Failure) {
-        func problems(_ shared: SharedSettings) -> [ConfigProblem] {
-            load(shared).problems.filter { $0.code == .openListener }
-        }
-        var added = problems(changed)
+    private func checkClosesNoListener(_ problems: [ConfigProblem]) throws(Failure) {
+        var added = problems.filter { $0.code == .openListener }
         guard !added.isEmpty else { return }
-        let known = problems(state.withLock { $0.shared }).map(\.message)
+        let known = load(state.withLock { $0.shared }).problems.map(\.message)
         added.removeAll { known.contains($0.message) }
         for index in added.indices { added[index].severity = .error }
         guard added.isEmpty else { throw .invalid(added) }
@@ -186,7 +192,7 @@ package final class SettingsDeployment: Sendable {
         guard wanted != before else { return report(refusal: "") }
         let (valid, problems) = wanted.validPart(keeping: before) { Self.errors(load($0)) }
         do throws(Failure) {
-            if valid != before { try adopt(valid, try loaded(valid)) }
+            if valid != before { try adopt(valid, try loaded(valid).configuration) }
             warnAboutRestart(valid, before)
             report(refusal: problems.map(\.headline).joined(separator: "; "))
         } catch { report(refusal: error.description) }

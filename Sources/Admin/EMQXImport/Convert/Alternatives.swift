@@ -10,7 +10,6 @@ enum Alternatives {
         "gateway": "Sluice speaks only MQTT. Run a protocol adapter as an MQTT client.",
         "opentelemetry": "Read metrics from prometheus.listen.",
         "slow_subs": "Watch client queues with `sluice ctl clients list`.",
-        "topic_metrics": "A rule without actions counts the messages of its topics.",
         "broker": "Sluice has one strategy for all shared subscriptions, mqtt.shared_subscription_strategy.",
         "rules": "EMQX reads rules from rule_engine.rules; move them there and import again.",
     ]

@@ -72,6 +72,7 @@ struct SectionConverter {
         result["rewrite"] = list(context.source.take("rewrite"), "rewrite", check: Self.checkRewrite)
         let topics = list(context.source["auto_subscribe"]?.take("topics"), "auto_subscribe.topics") { _, _ in }
         result["auto_subscribe"] = topics.map { .map(["topics": $0]) }
+        result["topic_metrics"] = topicMetrics()
         result["log"] = section("log", KeyPolicy(), prepare: Self.prepareLog).value
         if let sessions = context.source.take("durable_sessions"), !sessions.isBlank {
             context.report.add("durable_sessions", .changed, "Sluice persists sessions by default.", at: sessions.place)
@@ -92,6 +93,20 @@ struct SectionConverter {
         }
         draft.accept()
         return (value.keys.isEmpty ? nil : value, true)
+    }
+
+    /// EMQX has a list, and Sluice a name for each topic.
+    private func topicMetrics() -> Setting? {
+        guard let source = context.source.take("topic_metrics"), !source.isBlank else { return nil }
+        var named = Setting.map()
+        for (index, item) in source.elements.enumerated() { named["topic_\(index + 1)"] = item["topic"] ?? item }
+        let draft = Draft("topic_metrics", source, context)
+        guard draft.validate(in: .map(["topic_metrics": named])) != nil else {
+            draft.reject()
+            return nil
+        }
+        draft.accept()
+        return named
     }
 
     private func list(_ source: Setting?, _ path: String, check: (Setting, Draft) -> Void) -> Setting? {

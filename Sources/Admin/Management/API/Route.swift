@@ -121,7 +121,7 @@ extension Route {
 enum RouteTable {
     static let groups: [(name: String, routes: [Route])] = [
         ("Accounts", AccountRoutes.all), ("Nodes", NodeRoutes.all), ("Cluster", ClusterRoutes.all),
-        ("Metrics", MetricRoutes.all),
+        ("Metrics", MetricRoutes.all + TopicMetricRoutes.all),
         ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all),
         ("Authentication", ChainRoutes.authenticators + UserRoutes.all),
         ("Authorization", (ChainRoutes.sources + AccessRuleRoutes.all).map(\.reportingWarnings)),

@@ -1,7 +1,8 @@
 import Control
 import FoundationEssentials
+import JSONTree
 
-/// Status, nodes, alarms and the audit log.
+/// Status, nodes, settings, alarms and the audit log.
 enum NodeRoutes {
     /// A stopped node has only its name, status and edition.
     struct Node: ControlMessage {
@@ -25,7 +26,21 @@ enum NodeRoutes {
         var name: String
     }
 
-    static let all = status + nodes + ListenerRoutes.all + alarms
+    static let all = status + nodes + ListenerRoutes.all + settings + alarms
+
+    private static let settings: [Route] = [
+        .get("/configs/global_zone", "Show the keys of mqtt and flapping_detect") {
+            try $0.run(ZoneSettings.show, Empty())
+        },
+        .send(
+            .put, "/configs/global_zone", "Change keys of mqtt and flapping_detect for all nodes", body: JSONValue.self
+        ) { request, zone -> JSONValue in
+            do throws(ControlError) { return try request.run(ZoneSettings.change, zone) } catch {
+                guard error.kind == .rejected else { throw error }
+                throw APIError(400, "UPDATE_FAILED", error.message)
+            }
+        },
+    ]
 
     private static let status: [Route] = [
         statusRoute.with(\.path, "/status"), statusRoute,

@@ -128,6 +128,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
             queued.message, qos: queued.qos, isRetained: queued.isRetained, identifiers: queued.identifiers,
             identifier: identifier, position: position)
         session.statistics.delivered += 1
+        shard.context.countedTopics?.find(view.topic)?.countDelivered(qos: queued.qos)
         guard shard.rules.events.wantsDelivered else { return }
         let traits = DeliveryTraits(
             qos: queued.qos, isRetained: queued.isRetained, identifier: queued.identifiers.first)

@@ -51,11 +51,13 @@ package struct MQTTZone: Sendable {
     package var retainedByteLimit: Int
     package var topics: TopicOptions
     package var attributeInitializers: [AttributeInitializer]
+    /// From `flapping_detect`, which ``BrokerConfiguration`` reads.
+    package var flapping = FlappingSettings(KeySection())
 
     /// The defaults.
     package init() { self.init(root: KeySection(), catalogue: .builtIn) }
 
-    /// A key cannot be `live` if clients have been told its value, or if listeners or stores are built with it.
+    /// A key can be `live` only if each connection keeps the value that its client was told, and no store is built with it.
     init(root: KeySection, catalogue: AccessCatalogue) {
         let mqtt = root.group("mqtt", doc: "MQTT features and limits.")
         idleTimeout = mqtt.declare(
@@ -65,13 +67,15 @@ package struct MQTTZone: Sendable {
         maxPacketSize =
             mqtt.declare(
                 "max_packet_size", .byteSize(ByteSize(bytes: 64)...(.megabytes(256))), default: .megabytes(1),
-                doc: "Larger packets are refused as soon as their header is read. [MQTT-3.2.2-15]"
+                live: true, doc: "Larger packets are refused as soon as their header is read. [MQTT-3.2.2-15]"
             ).bytes
         // [MQTT3-3.1.3-5]
         maxClientIDLength = mqtt.declare(
-            "max_clientid_len", .int(23...65535), default: 65535, doc: "Maximum length in bytes. [MQTT-3.1.3-5]")
+            "max_clientid_len", .int(23...65535), default: 65535, live: true,
+            doc: "Maximum length in bytes. [MQTT-3.1.3-5]")
         maxTopicLevels = mqtt.declare(
-            "max_topic_levels", .int(1...1024), default: 128, doc: "Maximum levels in a topic name or filter.")
+            "max_topic_levels", .int(1...1024), default: 128, live: true,
+            doc: "Maximum levels in a topic name or filter.")
         maxTopicAlias = mqtt.declare(
             "max_topic_alias", .int(0...65535), default: 65535,
             doc: "Aliases a client may use; 0 also stops the broker from using them.")
@@ -101,7 +105,7 @@ package struct MQTTZone: Sendable {
         receiveMaximum = min(
             65_535,
             mqtt.declare(
-                "max_awaiting_rel", .intOrInfinity(1...Int.max), default: .at(100),
+                "max_awaiting_rel", .intOrInfinity(1...Int.max), default: .at(100), live: true,
                 doc:
                     "Maximum QoS 2 messages awaiting PUBREL per client. Not enforced for MQTT 3 clients, which cannot be told the limit."
             ).count(or: .max))
@@ -141,7 +145,7 @@ package struct MQTTZone: Sendable {
                 if text == "disabled" { return .infinity }
                 guard case .int(let seconds) = scalar, (1...65535).contains(seconds) else { return nil }
                 return .at(Int(seconds))
-            }, default: .infinity, doc: "Keep alive in seconds; overrides the client's value."
+            }, default: .infinity, live: true, doc: "Keep alive in seconds; overrides the client's value."
         ).finite.map { UInt16($0) }
         keepAliveMultiplier = Self.declareKeepAliveMultiplier(mqtt)
         responseInformation = mqtt.declare(

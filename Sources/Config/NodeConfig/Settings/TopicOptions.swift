@@ -1,6 +1,6 @@
 import ConfigSchema
 
-/// EMQX's topic extensions. [EMQX configuration: delayed, rewrite, auto_subscribe]
+/// EMQX's topic extensions. [EMQX configuration: delayed, rewrite, auto_subscribe, topic_metrics]
 package struct TopicOptions: Sendable {
     package var delayedEnabled: Bool
     /// 0 for no limit.
@@ -10,12 +10,14 @@ package struct TopicOptions: Sendable {
     package var exclusiveSubscription: Bool
     package var rewrites: [RewriteOptions]
     package var autoSubscriptions: [AutoSubscription]
+    /// The topics of `topic_metrics`, by their entries' names.
+    package var counted: [String: String]
     /// From `sys_topics`, which ``BrokerConfiguration`` reads.
     package var events = SystemEventOptions(KeySection())
 
     init(root: KeySection, mqtt: KeySection) {
         exclusiveSubscription = mqtt.declare(
-            "exclusive_subscription", .bool, default: false, doc: "Whether `$exclusive` is available.")
+            "exclusive_subscription", .bool, default: false, live: true, doc: "Whether `$exclusive` is available.")
 
         let delayed = root.group("delayed", doc: "Messages on `$delayed/<seconds>/<topic>`.")
         delayedEnabled = delayed.declare(
@@ -39,6 +41,27 @@ package struct TopicOptions: Sendable {
 
         let automatic = root.group("auto_subscribe", doc: "Subscriptions that are added when a client connects.")
         autoSubscriptions = automatic.list("topics", doc: "One entry per subscription.") { AutoSubscription($0) }
+
+        let topic = FieldType.string.limited(Self.countableTopic) { Self.isCountable($0) }
+        let entries = root.declare(
+            "topic_metrics",
+            FieldType<[Named<String>]>.map(topic).limited(
+                "at most \(Self.maxCounted) topics, under names without a dot"
+            ) {
+                $0.count { !$0.value.isEmpty } <= Self.maxCounted && !$0.contains { $0.name.contains(".") }
+            }, default: [], live: true,
+            doc:
+                "The topics whose messages `/mqtt/topic_metrics` counts, each under any name: `{door: hall/door}`. An empty topic disables its entry."
+        )
+        counted = Dictionary(entries.filter { !$0.value.isEmpty }.map { ($0.name, $0.value) }) { $1 }
+    }
+
+    package static let maxCounted = 512
+    package static let countableTopic = "a topic of at most 1024 bytes, without wildcards"
+
+    package static func isCountable(_ topic: String) -> Bool {
+        topic.utf8.count <= 1024
+            && !topic.utf8.contains { $0 == UInt8(ascii: "+") || $0 == UInt8(ascii: "#") || $0 == 0 }
     }
 }
 

@@ -7,21 +7,15 @@ package final class FlappingDetector: Sendable {
         var count: Int
     }
 
-    private let maximum: Int
-    private let window: Int64
     private let counts = Mutex<[[UInt8]: Count]>([:])
     /// Beyond it, those whose window is over are forgotten, then all: what is lost is a count, not a ban.
     private static let capacity = 100_000
 
-    /// - Parameter window: in milliseconds.
-    package init(maximum: Int, window: Int64) {
-        self.maximum = maximum
-        self.window = window
-    }
+    package init() {}
 
-    /// - Parameter now: in milliseconds, of any clock.
+    /// - Parameter now: in milliseconds of any clock, like `window`.
     /// - Returns: true when this was once too often; the count begins anew then.
-    package func disconnected(_ clientID: String, now: Int64) -> Bool {
+    package func disconnected(_ clientID: String, now: Int64, maximum: Int, window: Int64) -> Bool {
         let key = clientID.bytes
         return counts.withLock { counts in
             var count = counts[key] ?? Count(since: now, count: 0)

@@ -12,7 +12,7 @@ package final class AccessControl: Sendable {
     package let accounts: AccountTable
     package let chainTable: ChainTable
     package let secretTable: SecretTable
-    package let flapping: FlappingDetector?
+    package let flapping = FlappingDetector()
     /// The configuration's; ``authorizationChain`` has the active settings of authorization.
     package let settings: AccessSettings
     package let initialData: InitialData
@@ -42,10 +42,6 @@ package final class AccessControl: Sendable {
         accounts = try AccountTable(path: path(AccountTable.fileName))
         chainTable = try ChainTable(path: path(ChainTable.fileName))
         secretTable = try SecretTable(path: path(SecretTable.fileName))
-        flapping =
-            settings.flapping.isEnabled
-            ? FlappingDetector(maximum: settings.flapping.maximumCount, window: settings.flapping.window.inMilliseconds)
-            : nil
         resources = AccessResources(
             users: users, rules: rules, lines: LogThrottle(logger), dataDirectory: dataDirectory)
         var builder = try ChainBuilder(settings, resources)

@@ -62,10 +62,12 @@ package struct FlappingSettings: Sendable {
     package var window: Duration
     package var banTime: Duration
 
-    init(_ keys: KeySection) {
-        isEnabled = keys.declare("enable", .bool, default: false, doc: "Enables flapping detection.")
-        maximumCount = keys.declare("max_count", .int(1...1_000_000), default: 15, doc: "Disconnections per window.")
-        window = keys.declare("window_time", .duration, default: .seconds(60), doc: "The detection window.")
-        banTime = keys.declare("ban_time", .duration, default: .seconds(300), doc: "How long the client is banned.")
+    package init(_ keys: KeySection) {
+        isEnabled = keys.declare("enable", .bool, default: false, live: true, doc: "Enables flapping detection.")
+        maximumCount = keys.declare(
+            "max_count", .int(1...1_000_000), default: 15, live: true, doc: "Disconnections per window.")
+        window = keys.declare("window_time", .duration, default: .seconds(60), live: true, doc: "The detection window.")
+        banTime = keys.declare(
+            "ban_time", .duration, default: .seconds(300), live: true, doc: "How long the client is banned.")
     }
 }

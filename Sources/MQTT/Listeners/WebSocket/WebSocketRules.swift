@@ -11,14 +11,15 @@ struct WebSocketRules: Sendable {
     private static let keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
     private let options: ListenerOptions
-    /// Payload bytes.
-    let maxFrameSize: Int
+    private let maxPacketSize: @Sendable () -> Int
 
-    init(_ options: ListenerOptions, maxPacketSize: Int) {
+    init(_ options: ListenerOptions, maxPacketSize: @escaping @Sendable () -> Int) {
         self.options = options
-        // A frame may carry several packets. [MQTT-6.0.0-2]
-        maxFrameSize = min(max(maxPacketSize + 16, 1 << 20), options.maxFrameSize)
+        self.maxPacketSize = maxPacketSize
     }
+
+    /// Payload bytes, for a new connection. A frame may carry several packets. [MQTT-6.0.0-2]
+    var maxFrameSize: Int { min(max(maxPacketSize() + 16, 1 << 20), options.maxFrameSize) }
 
     /// Why the request is refused, with the peer's text that is at fault; nil if it is upgraded.
     func objection(to head: HTTPRequestHead) -> (cause: RefusalCause, detail: String)? {
