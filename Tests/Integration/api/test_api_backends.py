@@ -1,10 +1,11 @@
 """What back ends that were written for EMQX send, besides access control."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from support.api import API, basic, secret, serve, serve_cluster
+from support.api import API, PASSWORD, basic, secret, serve, serve_cluster
 from support.broker import free_port
 from support.mqtt import Client
 from support.waiting import wait_for
@@ -179,3 +180,86 @@ def test_a_connector_may_name_its_host_as_the_server(node, name, status):
 
 def test_a_number_that_has_lost_digits_is_not_published(node):
     assert node.api.error("POST", "publish", {"topic": "t", "payload": 12345678901234567890})[0] == 400
+
+
+def test_parallel_logins_count_only_if_they_fail(node):
+    node.ctl("admins", "add", "backend", PASSWORD)
+
+    def statuses(password):
+        body = {"username": "backend", "password": password}
+        with ThreadPoolExecutor(40) as pool:
+            return sorted(pool.map(lambda _: node.api.request("POST", "login", body).status, range(40)))
+
+    assert statuses(PASSWORD) == [200] * 40
+    assert statuses("a guess") == [401] * 5 + [429] * 35
+
+
+def test_a_client_has_emqxs_limits_and_flags(sluice, client):
+    node = serve(sluice, config={"mqtt": {"max_mqueue_len": 0, "max_subscriptions": 9, "max_awaiting_rel": 8}})
+    client(node, "plain", version=5, properties={0x21: 7}).ping()
+    bridge = client(node, "bridge", connect=False)
+    bridge.send(bridge.connect_packet(clean=False).replace(b"MQTT\x04", b"MQTT\x84"))
+    bridge.finish_connect()
+    expected = {"inflight_max": 7, "mqueue_max": 0, "subscriptions_max": 9, "awaiting_rel_max": 8}
+    expected |= {"is_bridge": False, "durable": False, "recv_cnt": 2, "send_cnt": 2}
+    assert node.api.get("clients/plain", fields=",".join(expected)) == expected
+    assert len(node.api.get("clients", like_username="", like_clientid="")["data"]) == 2
+    assert node.api.get("clients", conn_state="idle")["data"] == []
+    node.terminate()
+    shown = node.start().api.get("clients/bridge")
+    assert (shown["is_bridge"], shown["durable"], shown["connected"]) == (True, True, False)
+
+
+def test_a_missing_route_names_its_successor(node):
+    for path, advice in [
+        ("/api/v4/mqtt/publish", "use /api/v5/publish,"),
+        ("/api/v4/mqtt/publish_batch", "use /api/v5/publish/bulk,"),
+        ("/api/v4/nodes/n1/clients/a", "use /api/v5/clients,"),
+        ("/api/v4/plugins", "swagger.json"),
+        ("/api/v4", "swagger.json"),
+        ("configs/log", "sluice ctl conf"),
+    ]:
+        assert advice in node.api.using(None).post(path, {}, 404)["message"]
+
+
+def test_all_built_in_rules_are_cleared_on_all_nodes(cluster, client):
+    source = "authorization/sources/built_in_database"
+    settings = {"authorization": {"no_match": "deny", "sources": [{"type": "built_in_database"}]}}
+    nodes = serve_cluster(cluster, settings)
+    api, rules = nodes[0].api, [{"topic": "t", "permission": "allow", "action": "all"}]
+    api.post(f"{source}/rules/clients", [{"clientid": name, "rules": rules} for name in "ab"], 204)
+    api.post(f"{source}/rules/users", [{"username": "u", "rules": rules}], 204)
+    api.post(f"{source}/rules/all", {"rules": rules}, 204)
+    device = client(nodes[2], "a", version=5)
+    wait_for(lambda: device.publish("t", "x", qos=1) < 0x80)
+    assert api.role("viewer").error("DELETE", f"{source}/rules")[0] == 403
+    api.delete(f"{source}/rules")
+    wait_for(lambda: device.publish("t", "x", qos=1) == 0x87)
+    assert [node.ask("acl list") for node in (nodes[0], nodes[2])] == [[], []]
+
+
+def test_a_source_of_the_api_is_disabled_before_its_rules_are_cleared(node):
+    source = "authorization/sources/built_in_database"
+    node.api.post("authorization/sources", {"type": "built_in_database"}, 204)
+    node.api.post(f"{source}/rules/all", {"rules": [{"topic": "t", "permission": "deny", "action": "all"}]}, 204)
+    assert node.api.error("DELETE", f"{source}/rules") == (400, "BAD_REQUEST")
+    assert len(node.ask("acl list")) == 1
+    node.api.put(source, {"type": "built_in_database", "enable": False}, 204)
+    node.api.delete(f"{source}/rules")
+    assert node.ask("acl list") == []
+
+
+def test_any_client_id_has_system_events(node, client):
+    watcher = client(node)
+    watcher.subscribe("$SYS/brokers/+/clients/+/connected")
+    client(node, "+" * 30_000)
+    node.wait_for_output("too long for a .SYS topic")
+    for name, level in [("site/7", "site%2F7"), ("aGk+x==#", "aGk%2Bx==%23")]:
+        client(node, name)
+        event = watcher.message()
+        assert (event.topic.split("/")[4], json.loads(event.payload)["clientid"]) == (level, name)
+
+
+def test_a_subscription_to_an_emqx_queue_gets_a_warning(node, client):
+    client(node).subscribe("$q/t/#")
+    node.wait_for_output("EMQX queue or stream")
