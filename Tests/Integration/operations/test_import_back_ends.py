@@ -166,6 +166,11 @@ def test_objects_of_the_api_stay_editable(imported, sluice, faulty_receiver, cli
         "sluice.yaml",
     ]
     assert "secrets/connectors" not in result.text and "--editable" not in result.text
+    for variable in ("EMQX_AUTHENTICATION__1__SECRET", "EMQX_AUTHORIZATION__NO_MATCH"):
+        refusal = run_sluice(
+            "config", "show", "--config", str(result.out / "sluice.yaml"), env={variable: "allow"}, check=False
+        )
+        assert refusal.returncode != 0 and "x-pinned" in refusal.stderr
     node = result.start(sluice, free_port())
     api = key(node)
     assert connack(node.port) != 0

@@ -286,7 +286,8 @@ final class ClusterRules: RuleSource {
         do {
             for (owner, bundle) in local.rules.bundles where cluster.rules.bundles[owner] != bundle {
                 guard cluster.members.count == 1, cluster.rules.bundles[owner] == nil else {
-                    if isSeed { continue }
+                    // Without its objects, the cluster may have been founded while the seed could not be committed.
+                    if isSeed, cluster.rules.bundles[owner] != nil { continue }
                     throw ControlError(.conflict, "the cluster has other members or applied rules of its own")
                 }
                 let objects = bundle.objects.filter { local.rules.objects[$0.id]?.owner == owner }

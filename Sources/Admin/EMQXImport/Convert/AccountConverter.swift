@@ -1,3 +1,4 @@
+import Buffers
 import Access
 import EMQXSyntax
 import NodeConfig
@@ -56,7 +57,7 @@ struct AccountConverter {
         let note = context.addSeed("accounts", table.exported)
         for (object, accounts, noun) in groups {
             context.report.add(
-                object, .imported, "\(accounts.count.counted(noun)), with the same credentials. \(note)", at: nil)
+                object, .imported, "\(accounts.count.counting(noun)), with the same credentials. \(note)", at: nil)
         }
         return true
     }

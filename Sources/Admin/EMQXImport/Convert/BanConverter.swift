@@ -1,3 +1,4 @@
+import Buffers
 import Access
 import ConfigSchema
 import EMQXSyntax
@@ -40,7 +41,7 @@ struct BanConverter {
         }
         guard !bans.isEmpty else { return }
         let note = context.addSeed("banned", BanTable.file(bans))
-        context.report.add(object, .imported, "\(bans.count.counted("ban")). \(note)", at: nil)
+        context.report.add(object, .imported, "\(bans.count.counting("ban")). \(note)", at: nil)
     }
 
     /// A name, an address, `{Compiled, Pattern}` or a network's `{First, Last, Bits}`; empty for anything else.

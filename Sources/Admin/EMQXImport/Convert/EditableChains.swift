@@ -18,12 +18,17 @@ final class EditableChains {
 
     func move(from configuration: inout Setting) {
         configuration["authentication"] = move(configuration["authentication"], .authentication, "authentication")
+        // A variable would bring a moved entry back, where the API cannot delete it.
+        if seed[ChainKind.authentication.rawValue] != nil { configuration[ImportPin.key] = .text("authentication") }
         if var authorization = configuration["authorization"] {
             authorization["sources"] = move(authorization["sources"], .authorization, "authorization.sources")
             // A node that lacks the seed's sources must not allow what they deny.
             if seed[ChainKind.authorization.rawValue] != nil, authorization["no_match"]?.text == "allow" {
                 authorization["no_match"] = .text("deny")
                 seed["settings"] = ["no_match": "allow"]
+            }
+            if seed[ChainKind.authorization.rawValue] != nil {
+                authorization[ImportPin.key] = .text("no_match sources")
             }
             configuration["authorization"] = authorization
         }

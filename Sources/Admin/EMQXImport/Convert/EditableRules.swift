@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import EMQXSyntax
 import RuleFiles
@@ -34,7 +35,7 @@ struct EditableRules {
             let note = context.addSeed("rules", Array(YAMLWriter.document(document).utf8), suffix: ".yaml")
             context.report.add(
                 "seed.rules", .imported,
-                "\((forms.count - staying.count).counted("object")) that the API can edit. \(note)", at: nil)
+                "\((forms.count - staying.count).counting("object")) that the API can edit. \(note)", at: nil)
         }
         return objects.filter { forms[$0.id] == nil || staying[$0.id] != nil }
     }

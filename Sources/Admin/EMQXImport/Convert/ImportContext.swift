@@ -79,10 +79,6 @@ extension String {
     var asSentence: String { prefix(1).uppercased() + dropFirst() + (hasSuffix(".") ? "" : ".") }
 }
 
-extension Int {
-    func counted(_ noun: String) -> String { "\(self) \(noun)\(self == 1 ? "" : "s")" }
-}
-
 extension ConfigProblem {
     var sentence: String { "\(code): \(message)\(hint.map { "; \($0)" } ?? "")".asSentence }
 }

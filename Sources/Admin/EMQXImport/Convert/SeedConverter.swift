@@ -1,3 +1,4 @@
+import Buffers
 import Access
 import EMQXSyntax
 import JSONTree
@@ -32,7 +33,7 @@ struct SeedConverter {
         }
         for (reason, count) in skipped.sorted(by: { $0.key < $1.key }) {
             context.report.add(
-                MnesiaTable.users + ", other users", .leftOut, "\(count.counted("user")). \(reason)", at: nil)
+                MnesiaTable.users + ", other users", .leftOut, "\(count.counting("user")). \(reason)", at: nil)
         }
         guard !changes.isEmpty else { return }
         let store = try UserStore(path: nil)
@@ -40,7 +41,7 @@ struct SeedConverter {
             throw ImportFailure(.inputLimit, "\(error)", hint: nil, file: table.file.path)
         }
         let note = context.addSeed("users", store.exported.encoded(pretty: true))
-        let summary = "\(changes.count.counted("user")), with their password hashes."
+        let summary = "\(changes.count.counting("user")), with their password hashes."
         context.report.add(MnesiaTable.users, .imported, "\(summary) \(note)", at: nil)
     }
 
@@ -64,7 +65,7 @@ struct SeedConverter {
         let store = try BuiltInRules(path: nil)
         try store.apply(changes)
         let note = context.addSeed("acl", store.exported.encoded(pretty: true))
-        context.report.add(MnesiaTable.accessRules, .imported, "\(store.count.counted("rule")). \(note)", at: nil)
+        context.report.add(MnesiaTable.accessRules, .imported, "\(store.count.counting("rule")). \(note)", at: nil)
     }
 
     private static func subject(_ key: ErlangTerm) -> BuiltInRules.Subject? {

@@ -110,7 +110,9 @@ struct SetupPlan: Codable {
         let known = nodes.count
         for (role, host) in try Self.hosts(of: request) {
             let last = max(nodes.map(\.number).max() ?? 0, lastRemoved ?? 0)
-            nodes.append(Node(number: last + 1, role: role, host: host, importedName: imported?.name(at: host)))
+            // EMQX's name for the host may be that of a removed node.
+            let name = lastRemoved == nil ? imported?.name(at: host) : nil
+            nodes.append(Node(number: last + 1, role: role, host: host, importedName: name))
         }
         return Array(nodes[known...])
     }

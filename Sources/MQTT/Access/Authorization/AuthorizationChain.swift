@@ -29,7 +29,7 @@ package final class AuthorizationChain: Sendable {
     /// - Parameter isCounted: false for an operator's question, like that of ``ask(_:_:_:isCounted:_:)``.
     package func decide(_ client: ClientAccess, _ request: AccessRequest, isCounted: Bool = true) -> Step {
         if client.isSuperuser { return .decided(AccessDecision(isAllowed: true, source: .superuser)) }
-        if let decision = client.ownRules?.decide(client, request) {
+        if let decision = client.ownRules?.decide(client, request.matchingDollar(settings.matchesDollar)) {
             return .decided(AccessDecision(isAllowed: decision, source: .clientInfo))
         }
         return decide(client, request, from: 0, isCounted: isCounted)

@@ -62,7 +62,7 @@ package struct InitialData: Sendable {
         return .addFirstAdministrator(administrator)
     }
 
-    /// Whether the table has an entry that does not come from the configuration, like the next ones.
+    /// Whether the table has an entry that does not come from the configuration.
     package func isExtended(_ table: UserStore) -> Bool { table.list.contains { !userNames.contains($0.id.bytes) } }
     package func isExtended(_ table: BuiltInRules) -> Bool {
         table.list.contains { !ruleSubjects.contains($0.subject) }
