@@ -114,6 +114,14 @@ struct TransformationTests {
         #expect(outcome(text) == [])
     }
 
+    @Test func `an ignored failure keeps the changes to a payload that it should have encoded`() {
+        let first = "payload_decoder: {type: json}, payload_encoder: {type: none}, \(set("payload.by", "clientid"))"
+        let second = "payload_encoder: {type: json}, \(set("payload.x", "payload.missing")), failure_action: ignore"
+        let check = test(
+            "{error: transformation_failed, published: {payload: {by: test}}}", input: "{payload: {by: boss}}")
+        #expect(outcome(file(first, "\(second), \(check)")) == [])
+    }
+
     @Test func `a payload that is only read keeps its bytes`() {
         let check = test(
             #"{published: {topic: '1', payload: '{ "b": 1.50, "a": 1 }'}}"#,

@@ -61,16 +61,17 @@ package final class OfflineTransformations {
             input.arena.admit(inputBytes: outcome["payload"].byteCount)
             run.begin(try Self.fields(of: event, in: input), of: event)
             for (index, transformation) in chain.enumerated() {
-                guard let fault = run.apply(transformation, isLast: index == chain.count - 1 && !endsEarly) else {
+                let isLast = index == chain.count - 1 && !endsEarly
+                guard let fault = run.apply(transformation, isLast: isLast) else {
                     continue
                 }
                 outcome.errors.append(
                     .rejected(
                         name: Self.errorName, reason: "the transformation \(transformation.name) has failed: \(fault)"))
-                outcome.isRefused = transformation.onFailure != .pass
+                outcome.isRefused = transformation.onFailure != .pass || isLast && !run.completePayload()
                 if outcome.isRefused { return outcome }
             }
-            let changed = try self.columns(of: endsEarly ? run.fields : run.result, run, event)
+            let changed = try self.columns(of: run.fields, run, event)
             outcome.columns = columns.map { ($0.name, changed[$0.name] ?? $0.value) }
         } catch {
             outcome.errors.append(error)

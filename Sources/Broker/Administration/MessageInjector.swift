@@ -202,7 +202,8 @@ package struct MessageInjector: Sendable {
             draft, prepared.properties, publisher, id: shard.context.nextMessageID(), receivedAt: shard.context.wall,
             on: shard)
         shard.counters.injected.add(1)
-        let outcome = shard.pipeline.publish(message, as: draft.bypassesRules ? .replayed : .new, chargedTo: producer)
+        let handling: PublishPipeline.Handling = draft.bypassesRules ? .replayed : draft.qos > 0 ? .retriable : .new
+        let outcome = shard.pipeline.publish(message, as: handling, chargedTo: producer)
         effects.formUnion(outcome.storage)
         if let rejection = outcome.rejection {
             return switch rejection {

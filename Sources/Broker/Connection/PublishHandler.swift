@@ -144,7 +144,8 @@ final class PublishHandler {
                 if packet.isRetained, publisher.access != nil,
                     resolved.baseAddress != topics.authorizedTopic(mounted).baseAddress
                 {
-                    session.publisher = Publisher(publisher, claim: authorizing)
+                    session.publisher = Publisher(
+                        publisher, claim: .init(topic: Array(authorizing), qos: packet.qos.rawValue))
                 }
                 defer { session.publisher = publisher }
                 try publish(packet, topic: resolved, authorizing: authorizing, dueAt: dueAt, session, connection)

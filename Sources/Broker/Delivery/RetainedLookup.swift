@@ -82,11 +82,13 @@ final class RetainedLookup {
         else { return true }
         let view = message.view
         func isAllowed(_ topic: Bytes) -> Bool {
-            let request = AccessRequest(.publish, topic: topic, qos: view.traits.qos, isRetained: true)
+            let request = AccessRequest(
+                .publish, topic: topic, qos: publisher.claim?.qos ?? view.traits.qos,
+                isRetained: publisher.claim?.isRetained ?? true)
             guard case .decided(let decision) = access.authorizationChain.decide(client, request) else { return true }
             return decision.isAllowed
         }
-        return publisher.claim.map { $0.withUnsafeBytes(isAllowed) } ?? isAllowed(client.unmounted(view.topic))
+        return publisher.claim.map { $0.topic.withUnsafeBytes(isAllowed) } ?? isAllowed(client.unmounted(view.topic))
     }
 
     private static func isCurrent(_ subscription: Subscription) -> Bool {

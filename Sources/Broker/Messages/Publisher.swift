@@ -7,6 +7,13 @@ import RuleEngine
 ///
 /// Immutable; the values point into memory that lives as long as this object.
 final class Publisher: @unchecked Sendable {
+    /// What a client has asked to publish.
+    struct Claim {
+        var topic: [UInt8]
+        var qos: UInt8
+        var isRetained = true
+    }
+
     let clientID: String
     let username: String?
     let peerHost: String
@@ -15,8 +22,8 @@ final class Publisher: @unchecked Sendable {
     let ruleID: String?
     /// What the client may is looked up by; nil without access control.
     let access: ClientAccess?
-    /// The topic that the client had the right for where `rewrite` has made another one of it; of retained messages alone.
-    let claim: [UInt8]?
+    /// What the client had the right for, if `rewrite` or a transformation has changed it; only for a retained message.
+    let claim: Claim?
     /// Uptime in nanoseconds since when its client has not been connected to another node; `max` if that is unknown.
     let presentSince: Int64
     /// The connection, for the order of retained messages; nil if the message came from none on this node.
@@ -33,7 +40,7 @@ final class Publisher: @unchecked Sendable {
 
     init(
         clientID: String, username: String?, peerHost: String, peerName: String, access: ClientAccess? = nil,
-        claim: [UInt8]? = nil, ruleID: String? = nil, presentSince: Int64 = .max, writer: RetainedWriter? = nil
+        claim: Claim? = nil, ruleID: String? = nil, presentSince: Int64 = .max, writer: RetainedWriter? = nil
     ) {
         self.writer = writer
         self.presentSince = presentSince
@@ -66,11 +73,11 @@ final class Publisher: @unchecked Sendable {
         }
     }
 
-    /// The same client, for a retained message that has another topic than it had the right for.
-    convenience init(_ publisher: Publisher, claim: Bytes) {
+    /// The same client, for a retained message that differs from what it had the right for.
+    convenience init(_ publisher: Publisher, claim: Claim) {
         self.init(
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
-            peerName: publisher.peerName, access: publisher.access, claim: Array(claim), ruleID: publisher.ruleID,
+            peerName: publisher.peerName, access: publisher.access, claim: claim, ruleID: publisher.ruleID,
             presentSince: publisher.presentSince, writer: publisher.writer)
     }
 

@@ -146,6 +146,15 @@ final class PublishAdmission {
         return nil
     }
 
+    /// Whether a message of the broker itself would have to be stored, and cannot be.
+    /// - Parameter route: nil for a delayed message.
+    func refuses(_ message: MessageView, on route: Route?) -> Bool {
+        storage?.refuses(
+            on: route, qos: message.traits.qos, isRetained: message.traits.isRetained,
+            hasPayload: !message.payload.isEmpty,
+            beginsFlow: false) == true
+    }
+
     private func persists(_ obstacle: Obstacle) -> Bool {
         switch obstacle {
         case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)

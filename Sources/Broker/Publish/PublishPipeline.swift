@@ -26,7 +26,9 @@ final class PublishPipeline {
     /// How a message of the broker itself is published.
     enum Handling {
         case new
-        /// It was rewritten, checked and transformed before its delay. A second rewrite could delay it again, for ever.
+        /// A new one whose producer sends it again after a refusal, so nobody may get it if it cannot be stored.
+        case retriable
+        /// It was rewritten, checked and transformed before its delay. A second rewrite could delay it again, indefinitely.
         case due
         /// It bypasses the rules, and is retained nevertheless.
         case replayed
@@ -242,10 +244,11 @@ final class PublishPipeline {
         let view = message.view
         let route = routes.route(for: view.topic)
         // A replayed message was transformed before it was archived.
-        if handling == .new, !view.traits.bypassesHooks, route._withUnsafeGuaranteedRef({ $0.transforms }),
+        if handling == .new || handling == .retriable, !view.traits.bypassesHooks,
+            route._withUnsafeGuaranteedRef({ $0.transforms }),
             let checks = route.takeUnretainedValue().checks
         {
-            return transformAndDispatch(view, checks, dueAt: dueAt)
+            return transformAndDispatch(view, checks, dueAt: dueAt, as: handling)
         }
         return route._withUnsafeGuaranteedRef { route in
             if handling != .due, let failure = payloads.refusal(of: view, on: route, isFromClient: false) {
@@ -256,8 +259,19 @@ final class PublishPipeline {
     }
 
     @inline(never)
-    private func transformAndDispatch(_ message: MessageView, _ checks: TopicChecks, dueAt: Int64?) -> Outcome {
+    private func transformAndDispatch(
+        _ message: MessageView, _ checks: TopicChecks, dueAt: Int64?, as handling: Handling
+    ) -> Outcome {
         payloads.withDraft(of: message, checks, isFromClient: false) { draft in
+            // The producer has tested only the original's route.
+            if handling == .retriable, checks.changesRouting, congestion.mayRefuseMessages,
+                admission.refuses(
+                    draft.message, on: dueAt == nil ? routes.route(for: draft.message.topic).takeUnretainedValue() : nil
+                )
+            {
+                context.counters.storageRefused.add(1)
+                return Outcome(storage: [.refused, .noRoom])
+            }
             if let failure = payloads.refusal(of: message, as: draft, checks, isFromClient: false) {
                 return Outcome(rejection: failure.rejection)
             }

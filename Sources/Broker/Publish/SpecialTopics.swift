@@ -155,7 +155,7 @@ final class SpecialTopics: TopicCheck {
             let unmounted = view.publisher?.access?.unmounted(claim) ?? claim
             let publisher = view.publisher.map { publisher in
                 view.traits.isRetained && publisher.access != nil && topic.baseAddress != claim.baseAddress
-                    ? Publisher(publisher, claim: unmounted) : publisher
+                    ? Publisher(publisher, claim: .init(topic: Array(unmounted), qos: view.traits.qos)) : publisher
             }
             var changed = view
             changed.topic = topic

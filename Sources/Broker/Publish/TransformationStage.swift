@@ -26,7 +26,7 @@ final class TransformationStage {
     private let recorder: CheckRecorder
     private let event = MessageEvent()
     private let run: TransformationRun
-    /// Of the latest draft, like the next: each transformation that has run, with its failure.
+    /// Each transformation that has run for the latest draft, with its failure.
     private var outcomes: [(member: TopicChecks.Member, failure: CheckFailure?)] = []
     private lazy var traceSteps = OutputBuffer(capacity: 256)
     private lazy var changes = OutputBuffer(capacity: 256)
@@ -45,13 +45,15 @@ final class TransformationStage {
         begin(message)
         for index in checks.transformations.indices {
             let (member, transformation) = checks.transformations[index]
+            let isLast = index == checks.transformations.count - 1
             let before = run.fields
-            guard let fault = run.apply(transformation, isLast: index == checks.transformations.count - 1) else {
+            guard let fault = run.apply(transformation, isLast: isLast) else {
                 outcomes.append((member, nil))
                 if rules.tracer.hasArchives { traceChanges(from: before, by: member.check, transformation) }
                 continue
             }
-            let failure = CheckFailure(check: member.check, fault: fault, isFromClient: isFromClient)
+            var failure = CheckFailure(check: member.check, fault: fault, isFromClient: isFromClient)
+            if failure.action == .pass, isLast, !run.completePayload() { failure.action = .reject }
             outcomes.append((member, failure))
             if rules.tracer.hasArchives { recorder.appendStep(for: failure, to: traceSteps) }
             if failure.action != .pass { return Draft(message: message, refusal: failure) }
@@ -85,6 +87,7 @@ final class TransformationStage {
         traceSteps.removeAll()
         event.message = message
         run.limits.mountpoint = message.publisher?.access?.mountpoint ?? ""
+        run.limits.allowsRetained = context.settings.retainAvailable
         run.limits.maxTopicLevels = context.settings.maxTopicLevels
         run.limits.maxPayloadBytes = max(context.settings.maxPacketSize, EvaluationLimits.outputBytes)
         let fields = TransformationRun.Fields(
@@ -96,7 +99,7 @@ final class TransformationStage {
     // MARK: The result
 
     private func result(for original: MessageView, in buffer: OutputBuffer) -> Draft {
-        let fields = run.result
+        let fields = run.fields
         let payload = fields.payload.bytes
         let isSamePayload =
             payload.baseAddress == original.payload.baseAddress && payload.count == original.payload.count
@@ -112,11 +115,12 @@ final class TransformationStage {
         draft.message.traits.qos = fields.qos
         draft.message.traits.isRetained = fields.isRetained
         if original.traits.qos == 0, fields.qos > 0 { draft.message.traits.isUnacknowledged = true }
-        // A retained message is reviewed by the topic that its client had the right for.
-        if draft.isMoved, fields.isRetained, let client = original.publisher, let access = client.access,
-            client.claim == nil
-        {
-            draft.publisher = Publisher(client, claim: access.unmounted(original.topic))
+        // A retained message is reviewed by the request that its client had the right for.
+        let isSameRequest = !draft.isMoved && original.traits.isRetained && original.traits.qos == fields.qos
+        if fields.isRetained, !isSameRequest, let client = original.publisher, let access = client.access {
+            let topic = client.claim?.topic ?? Array(access.unmounted(original.topic))
+            draft.publisher = Publisher(
+                client, claim: .init(topic: topic, qos: original.traits.qos, isRetained: original.traits.isRetained))
             draft.message.publisher = draft.publisher
         }
         return draft

@@ -45,7 +45,7 @@ enum SinkPublisher {
         let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
         let message = made.message(by: publisher, hops: hops, isUnacknowledged: true, on: shard.context)
         if let parent = outgoing.parent { shard.rules.tracer.note(message.header.id, madeOf: parent) }
-        let outcome = shard.pipeline.publish(message)
+        let outcome = shard.pipeline.publish(message, as: .retriable)
         if !rows.isEmpty { shard.rules.pending.awaitCommit(replicated: false) }
         outgoing.fate =
             outcome.rejection.map { .invalid(reason: $0.explanation) } ?? .published(SourceMessageID(message.header.id))

@@ -24,7 +24,7 @@ package struct InvalidMessage: Sendable {
     }
 }
 
-/// What a node has counted of one declaration or validation.
+/// What a node has counted of one declaration, validation or transformation.
 package struct CheckTotals: Sendable {
     package static let maxErrors = 10
 
@@ -36,7 +36,7 @@ package struct CheckTotals: Sendable {
     package var latestErrors: [InvalidMessage] = []
 }
 
-/// What one shard has counted of one declaration or validation.
+/// What one shard has counted of one declaration, validation or transformation.
 final class CheckCounters: Sendable {
     let checked = Counter()
     let invalid = Counter()
@@ -57,7 +57,7 @@ final class CheckCounters: Sendable {
     var latestErrors: [InvalidMessage] { errors.withLock { $0.reversed() } }
 }
 
-/// The counters of one declaration or validation on all shards. Any thread.
+/// The counters of one declaration, validation or transformation on all shards. Any thread.
 final class CheckStatistics: Sendable {
     private static let instances = Atomic(0)
 

@@ -130,7 +130,7 @@ struct CheckFailure {
     let check: InstalledCheck
     let fault: PayloadFault
     /// What is done with the message.
-    let action: PayloadDeclaration.InvalidAction
+    var action: PayloadDeclaration.InvalidAction
 
     var rejection: MessageRejection {
         check.transformation == nil

@@ -28,6 +28,7 @@ package final class TransformationRun: EventColumns {
     package struct Limits {
         /// Of the publisher.
         package var mountpoint = ""
+        package var allowsRetained = true
         package var maxTopicLevels = Int.max
         package var maxPayloadBytes = EvaluationLimits.outputBytes
 
@@ -41,11 +42,11 @@ package final class TransformationRun: EventColumns {
     package let present: [Column] = []
     package var limits = Limits()
     package private(set) var fields: Fields
-    /// The latest fields whose payload is encoded.
-    package private(set) var result: Fields
 
     private let context: EvaluationContext
     private var original: (any EventColumns)?
+    /// The format in which the published payload has been decoded.
+    private var sourceFormat: MessageTransformation.Format?
     /// An empty retained message deletes its topic's retained message, and must go on doing that. [MQTT-3.3.1-6]
     package private(set) var isDeletion = false
 
@@ -53,7 +54,6 @@ package final class TransformationRun: EventColumns {
         self.context = context
         let none = Bytes(start: nil, count: 0)
         fields = Fields(topic: none, payload: none, qos: 0, isRetained: false)
-        result = fields
     }
 
     /// Resets the context's arena.
@@ -62,7 +62,7 @@ package final class TransformationRun: EventColumns {
         context.arena.reset()
         context.arena.admit(inputBytes: Int(fields.payload.count))
         self.fields = fields
-        result = fields
+        sourceFormat = nil
         original = event
         isDeletion = fields.isRetained && fields.payload.count == 0
     }
@@ -74,7 +74,6 @@ package final class TransformationRun: EventColumns {
         defer { context.frame.end() }
         do throws(PayloadFault) {
             try run(transformation, isLast: isLast)
-            if fields.payload.isText { result = fields }
             return nil
         } catch {
             fields = before
@@ -82,10 +81,17 @@ package final class TransformationRun: EventColumns {
         }
     }
 
+    /// Encodes a payload that has stayed decoded because the last transformation has failed, in its original format.
+    /// - Returns: false if that fails. The message must not go on then, since earlier transformations have changed it.
+    package func completePayload() -> Bool {
+        fields.payload.isText || (try? encode(as: sourceFormat ?? .json, isLast: true)) != nil
+    }
+
     private func run(_ transformation: MessageTransformation, isLast: Bool) throws(PayloadFault) {
         let (topic, payload) = (fields.topic, fields.payload)
         let decoder = isDeletion ? .none : format(transformation.decoder, of: transformation, otherwise: .json)
         try decode(as: decoder, allowsDecoded: transformation.decoder.isSame(as: .auto))
+        if sourceFormat == nil, !decoder.isSame(as: .none) { sourceFormat = decoder }
         for index in transformation.steps.indices {
             do throws(EvaluationError) {
                 if index == 0 { try context.frame.begin(self, slotCount: 0) }
@@ -103,7 +109,6 @@ package final class TransformationRun: EventColumns {
             transformation.encoder, of: transformation, otherwise: decoder.isSame(as: .none) ? .json : decoder)
         if transformation.setsPayload || !payload.isText || !decoder.isSame(as: encoder) {
             try encode(as: encoder, isLast: isLast)
-            if !decoder.isSame(as: encoder), !decoder.isSame(as: .none) { fields.isConverted = true }
         } else {
             fields.payload = payload
         }
@@ -153,6 +158,7 @@ package final class TransformationRun: EventColumns {
             case .binary(let codec): fields.payload = try codec.encoded(value, in: arena)
             }
         } catch { throw PayloadFault(error) }
+        fields.isConverted = sourceFormat?.isSame(as: format) == false
         guard fields.payload.isText || !isLast else {
             throw PayloadFault("the payload is not encoded; set payload_encoder")
         }
@@ -182,6 +188,7 @@ package final class TransformationRun: EventColumns {
             fields.userProperties = try setting(step.keys.elements[...], of: fields.userProperties, to: text)
         case .retain:
             guard let flag = value.truthValue else { throw Self.invalid("the value is neither true nor false") }
+            guard !flag || limits.allowsRetained else { throw Self.invalid("mqtt.retain_available is false") }
             fields.isRetained = flag
         case .qos:
             let level = value.isText ? NumberText.integer(value.bytes) : value.kind == .integer ? value.integer : nil

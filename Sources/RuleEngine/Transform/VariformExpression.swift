@@ -84,7 +84,9 @@ private struct VariformCompiler {
             if arguments.count == 1, case .array(let items) = arguments[0] {
                 return Self.coalesce(try items.map(compile), searchesArray: false)
             }
-            return Self.coalesce(try arguments.map(compile), searchesArray: arguments.count == 1)
+            // For an attribute, a sole array stays one, which sets nothing and so opens no access.
+            return Self.coalesce(
+                try arguments.map(compile), searchesArray: arguments.count == 1 && purpose != .clientAttribute)
         case .call(let name, let arguments): return try call(name, try arguments.map(compile))
         }
     }

@@ -169,13 +169,13 @@ enum VariformFunctions {
                 try context.arena.object(Array(try object(arguments[0]).members) + (try object(arguments[1]).members))
             },
             "maps.remove": Function(2...2) { arguments, context throws(EvaluationError) in
-                try select(Arguments(rebasing: arguments[..<1]), of: arguments[1], keeps: false, context.arena)
+                try select(Arguments(rebasing: arguments[..<1]), of: arguments[1], keeps: false, context)
             },
             "maps.without": Function(2...2) { arguments, context throws(EvaluationError) in
-                try select(try arguments.array(0, of: ""), of: arguments[1], keeps: false, context.arena)
+                try select(try arguments.array(0, of: ""), of: arguments[1], keeps: false, context)
             },
             "maps.with": Function(2...2) { arguments, context throws(EvaluationError) in
-                try select(try arguments.array(0, of: ""), of: arguments[1], keeps: true, context.arena)
+                try select(try arguments.array(0, of: ""), of: arguments[1], keeps: true, context)
             },
         ]
     }
@@ -186,11 +186,14 @@ enum VariformFunctions {
     }
 
     /// - Parameter keeps: whether the result has the members with these keys, or the others.
-    private static func select(_ keys: Arguments, of value: Value, keeps: Bool, _ arena: Arena) throws(EvaluationError)
+    private static func select(_ keys: Arguments, of value: Value, keeps: Bool, _ context: EvaluationContext)
+        throws(EvaluationError)
         -> Value
     {
         let members = try object(value).members
-        let selected = try arena.allocate(Member.self, count: members.count)
+        // Both may come from a payload.
+        try context.frame.takeSteps(keys.count * members.count / 16)
+        let selected = try context.arena.allocate(Member.self, count: members.count)
         var count = 0
         for member in members where keys.contains(where: { compareBytes($0.bytes, member.key) == 0 }) == keeps {
             selected[count] = member

@@ -151,6 +151,21 @@ def test_a_will_that_outlives_its_node_stays_in_the_mountpoint(sluice, client):
     assert status["latest_errors"][0]["reason"] == "the new topic is outside the client's mountpoint"
 
 
+def test_a_message_that_is_retained_for_its_client_outlasts_a_review_of_its_rights(sluice, client):
+    rules = [{"permission": "deny", "action": "publish", "topics": ["#"], "retain": True}, {"permission": "allow"}]
+    config = {"authorization": {"sources": [{"type": "built_in_database"}, {"type": "file", "rules": rules}]}}
+    node = serve(sluice, config=config, rules=document(transformation("keep", {"retain": "true"})))
+    client(node).publish("keep/a", b"1", qos=1)
+    added = [{"username": "other", "rules": [{"permission": "deny", "action": "all", "topic": "x"}]}]
+    node.api.post("authorization/sources/built_in_database/rules/users", added, 204)
+    assert subscribed(client(node), "keep/a").message().retain
+
+
+def test_nothing_is_retained_that_no_client_could_delete(sluice, client):
+    node = sluice({"mqtt": {"retain_available": False}}, rules=document(transformation("keep", {"retain": "true"})))
+    assert client(node, version=5).publish("keep/a", b"2", qos=1) == FAILED
+
+
 def test_properties_keep_their_order_and_no_binary_payload_is_declared_as_text(connect):
     reader, sender = connect("pack/a"), connect()
     sent = {
