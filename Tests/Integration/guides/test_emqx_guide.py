@@ -82,6 +82,11 @@ def test_a_cluster(tmp_path, closing):
         assert request(machines, hosts[1], path, "-X DELETE") == ""
     machines.run("sluice ctl api-keys del former", hosts[1])
 
+    # A node serves clients before it votes, and the cluster outlives a server only with three votes.
+    wait_for(
+        lambda: len(re.findall(r" core +(?:leader|voter) ", machines.run("sluice ctl cluster status", hosts[1]))) == 3
+    )
+
     # Neither a replaced server, which has the seed files, nor a new node brings them back.
     machines.run("systemctl stop sluice && rm -r /var/lib/sluice /etc/sluice", hosts[0])
     added = json.loads(machines.run(f"sluice init add --replicant {hosts[3]} --json"))
