@@ -179,6 +179,14 @@ def test_objects_of_the_api_stay_editable(imported, sluice, faulty_receiver, cli
 
     assert api.get("connectors/http:hook")["headers"] == {"authorization": MASK}
     assert api.get("authentication/jwt")["secret"] == MASK
+    assert api.get("actions/http:hook")["parameters"]["method"] == "post"
+    old = api.get("rules/old")
+    assert (old["sql"], old["actions"]) == (
+        'SELECT * FROM "old"',
+        [{"function": "republish", "args": {"topic": "new"}}],
+    )
+    assert api.get("authorization/sources/file")["rules"] == '{deny, all, all, ["private"]}.'
+    api.put("bridges/webhook:hook/enable/true", None, 204)
     for path in ("connectors/http:hook", "actions/http:hook", "rules/forward", "rules/old"):
         api.put(path, api.get(path))
     for path in ("authentication/jwt", "authorization/sources/file"):
@@ -195,6 +203,28 @@ def test_objects_of_the_api_stay_editable(imported, sluice, faulty_receiver, cli
     api.publish("in/a", "1", qos=1)
     wait_for(lambda: receiver.seen, what="a request")
     assert receiver.seen[0].headers["Authorization"] == "Bearer t0p"
+
+
+def test_a_script_revokes_all_users_and_rules_by_creating_their_entries_again(imported, sluice):
+    source = {"type": "built_in_database"}
+    authenticator = {"mechanism": "password_based", "backend": "built_in_database"}
+    configuration = json.dumps({"authentication": [authenticator], "authorization": {"sources": [source]}})
+    api = key(
+        imported(configuration, "--editable", emqx_app=[api_key("backend")], emqx_acl=[]).start(sluice, free_port())
+    )
+    entry, rules = "authentication/password_based:built_in_database", "authorization/sources/built_in_database"
+    for _ in range(2):
+        api.post(f"{entry}/users", {"user_id": "ada", "password": "pw"}, 201)
+        api.post(
+            f"{rules}/rules/users",
+            [{"username": "ada", "rules": [{"topic": "#", "permission": "allow", "action": "all"}]}],
+            204,
+        )
+        api.delete(entry)
+        api.delete(rules)
+        api.post("authentication", authenticator)
+        api.post("authorization/sources", source, 204)
+        assert api.get(f"{entry}/users")["data"] == api.get(f"{rules}/rules/users")["data"] == []
 
 
 def test_transformations_stay_editable_and_in_their_order(imported, sluice, client):

@@ -88,8 +88,11 @@ package enum ChainOperations {
     }
 
     package static let delete = ControlOperation<Selection, Done>.change("chains.delete", audit: \.text) {
-        plane, _, entry in
+        plane, caller, entry in
         try plane.access.change(chains: plane.access.access.editor(of: entry.kind).delete(entry.id ?? ""))
+        if plane.settings.active.api.deletesBuiltInData, entry.id?.hasSuffix(builtIn) == true {
+            try deleteBuiltInData(of: entry.kind, plane, caller)
+        }
         return Done()
     }
 
@@ -126,6 +129,16 @@ package enum ChainOperations {
             throw ControlError(.notFound, "Not Found.")
         }
         return Done()
+    }
+
+    private static let builtIn = "built_in_database"
+
+    /// Scripts for EMQX revoke everything by deleting the entry and creating it again. Two authenticators share the users.
+    private static func deleteBuiltInData(of kind: ChainKind, _ plane: ControlPlane, _ caller: Caller) throws {
+        guard kind == .authentication else { return try plane.access.clearRules() }
+        guard try !list.body(plane, caller, Selection(kind)).contains(where: { $0["backend"]?.string == builtIn })
+        else { return }
+        try plane.access.change(plane.access.access.users.list.map { .remove($0.id) })
     }
 
     private static func json(_ entry: ChainEditor.Entry, _ kind: ChainKind) -> JSONValue {

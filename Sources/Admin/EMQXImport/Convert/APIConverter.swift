@@ -45,6 +45,7 @@ struct APIConverter {
             let isOpen = (defaults == .open || hasCredentials) && !context.input.isHardened
             addDefaultListener(BindAddress(host: isOpen ? "0.0.0.0" : "127.0.0.1", port: 18083), to: &dashboard, taken)
         }
+        if !dashboard.isBlank { dashboard["delete_built_in_data"] = .flag(true) }
         return .map(["dashboard": dashboard.unlessBlank, "api_key": keyFile?.setting])
     }
 

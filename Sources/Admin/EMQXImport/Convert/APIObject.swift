@@ -18,7 +18,7 @@ struct APIObject {
     private let certificates: Certificates
     private let context: ImportContext
 
-    private static let editableRoots = [
+    static let editableRoots = [
         "rule_engine.rules.", "connectors.", "actions.", "sources.", "bridges.", "authentication.",
         "authorization.sources.", "message_transformation.transformations.",
     ]

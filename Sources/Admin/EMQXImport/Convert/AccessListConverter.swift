@@ -43,6 +43,17 @@ struct AccessListConverter {
         return rules
     }
 
+    /// Whether a node that reads the terms itself decides as the converted rules do. The import writes
+    /// `authorization.match_dollar`, which corrects the rules that allow.
+    func needsNoConversion(_ terms: [ErlangTerm]) -> Bool {
+        terms.allSatisfy { term in
+            guard resolvingSecurityProfile(term) == term, expandingAll(term) == term else { return false }
+            guard let rule = ErlangAccessList.rule(term) else { return ErlangAccessList.matchesNothing(term) }
+            return rule["permission"]?.text == "allow" || rule["match_dollar"] == nil
+                || draft.context.input.version.wildcardsMatchDollar != false
+        }
+    }
+
     /// Decides whether the rule's leading wildcards match `$SYS/…`. In doubt, only those of a rule that denies do.
     private func applyingVersion(to rule: Setting) -> Setting {
         guard rule["match_dollar"] != nil else { return rule }

@@ -171,12 +171,17 @@ final class AuthorizationConverter {
 
     private func addFile(_ source: Setting, _ draft: Draft, to chain: inout AccessChain) {
         var rules: [Setting] = []
+        var original: String?
         do {
             if let list = try accessList(of: source, draft) {
                 // A failed copy leaves an empty file, which must not open all topics.
                 if list.bytes.isEmpty { draft.blockers.append("\(list.name) is empty. Copy it again.") }
-                rules = AccessListConverter(draft: draft, isDefault: list.name == Self.defaultName).convert(
-                    try ErlangTerm.parse(list))
+                let converter = AccessListConverter(draft: draft, isDefault: list.name == Self.defaultName)
+                let terms = try ErlangTerm.parse(list)
+                rules = converter.convert(terms)
+                if converter.needsNoConversion(terms.map(\.term)) {
+                    original = String(validating: list.bytes, as: UTF8.self)
+                }
                 if source.isEnabled, rules.contains(where: { $0.keys == ["permission"] }) { isExhaustive = true }
             }
         } catch {
@@ -190,6 +195,7 @@ final class AuthorizationConverter {
         let path = context.fileNames.make(from: "acl") + ".yaml"
         let text = YAMLWriter.document(.map(["rules": .list(rules)]), comment: "The first matching rule decides.")
         draft.files.append(OutputFile(path: path, bytes: Array(text.utf8), isSecret: false))
+        context.originalAccessLists[path] = original
         chain.add(.map(["type": .text("file"), "path": .text(path)]), from: source, draft)
     }
 

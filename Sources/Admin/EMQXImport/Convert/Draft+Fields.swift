@@ -57,7 +57,10 @@ extension Draft {
             let reason = field is UnsupportedField ? "Sluice does not support \(path)." : "The key \(problem.message)."
             return refuse(value, at: path, reason, policy)
         }
-        if field is UnsupportedField || Self.isDefault(read, of: field) { return nil }
+        if field is UnsupportedField { return nil }
+        if Self.isDefault(read, of: field) {
+            return keepsForm && value.isScalar && !value.isBlank && !field.isSecret ? value : nil
+        }
         guard field.noEffect == nil else {
             keysWithoutEffect.append(path)
             return nil

@@ -10,6 +10,9 @@ final class Draft {
     /// Rule files refer to other files by absolute paths, since `sluice rules check` runs in any folder.
     let usesAbsolutePaths: Bool
 
+    /// Whether programs will read it through the API, and expect it as EMQX had it.
+    var keepsForm: Bool { context.isEditable && APIObject.editableRoots.contains(where: object.hasPrefix) }
+
     /// How the object differs from EMQX's.
     var changes: [String] = []
     /// Why it cannot be imported.

@@ -72,6 +72,15 @@ final class EditableChains {
         return position == 0 && moved.count == entries.count ? nil : .list(entries)
     }
 
+    /// Programs add lines to an `acl.conf`, so that is preferred. A long one loses its comments.
+    private func text(of list: OutputFile) -> String {
+        guard let text = context.originalAccessLists[list.path], !Draft.hasLoadTimeReference(text) else {
+            return String(decoding: list.bytes, as: UTF8.self)
+        }
+        guard text.utf8.count > Self.maxBytes / 2 else { return text }
+        return text.split(whereSeparator: \.isNewline).filter { !$0.hasPrefix("%") }.joined(separator: "\n") + "\n"
+    }
+
     /// - Returns: also the path of the access list whose text it holds.
     private func definition(of entry: Setting) -> (id: String, definition: JSONValue, list: String?) {
         var definition = JSONValue(Array(entry.node.json.utf8)) ?? [:]
@@ -79,7 +88,7 @@ final class EditableChains {
             let list = context.files.first { $0.path == entry["path"]?.text }
             if let list {
                 definition["path"] = nil
-                definition["rules"] = .string(String(decoding: list.bytes, as: UTF8.self))
+                definition["rules"] = .string(text(of: list))
             }
             return (entry["type"]?.text ?? "", definition, list?.path)
         }

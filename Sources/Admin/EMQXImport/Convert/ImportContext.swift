@@ -28,6 +28,8 @@ final class ImportContext {
     var bridgeNames: [String: String] = [:]
     /// The validations that refuse messages in EMQX and are left out.
     var missingValidations: [String] = []
+    /// By the path of a converted access list, its `acl.conf` if that means the same.
+    var originalAccessLists: [String: String] = [:]
     /// The enabled transformations that are left out.
     var missingTransformations: [String] = []
 

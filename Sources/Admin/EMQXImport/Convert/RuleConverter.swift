@@ -49,7 +49,13 @@ struct RuleConverter {
             inert: ["id", "created_at", "last_modified_at"], optional: unknown + ["name", "description"])
         var rule = RuleObject(kind: .rules, type: "", name: name, draft: draft)
         rule.value = draft.convert(source, by: EMQXFormat.ruleFields, policy)
-        if rule.value.take("sql") != nil { rule.value["sql"] = Setting(.block, text: Self.tidied(sql)) }
+        if rule.value.take("sql") != nil {
+            rule.value["sql"] = draft.keepsForm ? .text(sql) : Setting(.block, text: Self.tidied(sql))
+        }
+        if draft.keepsForm, let created = original["metadata"]?["created_at"], Int(created.text) != nil {
+            let modified = original["metadata"]?["last_modified_at"].flatMap { Int($0.text) == nil ? nil : $0 }
+            rule.value["metadata"] = .map(["created_at": created, "last_modified_at": modified ?? created])
+        }
         rule.targets = Self.targets(actions, key: "actions", draft)
         rule.hadTargets = !actions.isEmpty
         return rule
@@ -76,10 +82,11 @@ struct RuleConverter {
     private static func target(_ action: Setting, _ draft: Draft) -> RuleObject.Target? {
         let function = (action["function"] ?? action["kind"] ?? action).text
         switch function.trimmingPrefix("emqx_rule_actions:") {
-        case "console": return .inline(.map(["console": .map()]))
+        case "console": return .inline(.map(draft.keepsForm ? ["function": .text("console")] : ["console": .map()]))
         case "republish":
             let arguments = draft.convert(action["args"] ?? .map(), by: EMQXFormat.republishFields, KeyPolicy())
-            return .inline(.map(["republish": arguments]))
+            return .inline(
+                .map(draft.keepsForm ? ["function": .text("republish"), "args": arguments] : ["republish": arguments]))
         case "reference":
             let (type, name) = (action["type"]?.text ?? "", action["name"]?.text ?? "")
             return .action(SinkConverter.actionID(type: type, name: name, draft.context))

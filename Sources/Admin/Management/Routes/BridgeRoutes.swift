@@ -29,6 +29,9 @@ enum BridgeRoutes {
                 try request.run(Objects.delete, .init(key: connector))
             }
         }.countingAffectedRows,
+        Route.change(.put, "/bridges/{id}/enable/{enable}", "Enable or disable an http action") {
+            try $0.run(Objects.enable, .init(key: key($0), enable: $0.boolean("enable") == true))
+        }.countingAffectedRows,
     ]
 
     private static func key(_ request: APIRequest) throws(ControlError) -> ObjectKey {

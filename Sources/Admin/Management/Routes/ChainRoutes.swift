@@ -28,7 +28,10 @@ enum ChainRoutes {
         .change(.put, "/authentication/{id}", "Replace an authenticator", body: JSONValue.self) {
             try $0.run(Chains.put, .init(authenticator($0), definition: $1))
         },
-        .change(.delete, "/authentication/{id}", "Delete an authenticator; built-in users are kept") {
+        .change(
+            .delete, "/authentication/{id}",
+            "Delete an authenticator; built-in users are kept without dashboard.delete_built_in_data"
+        ) {
             try $0.run(Chains.delete, authenticator($0))
         },
         .change(
@@ -66,7 +69,10 @@ enum ChainRoutes {
         .change(.put, "/authorization/sources/{type}", "Replace a source", body: JSONValue.self) {
             try putSource(source($0), $1, $0)
         },
-        .change(.delete, "/authorization/sources/{type}", "Delete a source; built-in rules are kept") {
+        .change(
+            .delete, "/authorization/sources/{type}",
+            "Delete a source; built-in rules are kept without dashboard.delete_built_in_data"
+        ) {
             try $0.run(Chains.delete, source($0))
         },
         .change(

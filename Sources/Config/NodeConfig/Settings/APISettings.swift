@@ -13,6 +13,7 @@ package struct APISettings: Sendable {
     package let https: HTTPS?
     package let tokenLifetime: Duration
     package let allowsHostAccess: Bool
+    package let deletesBuiltInData: Bool
     package let keyFile: String?
     package let trustedProxies: [AddressRange]
     /// Created while there is no administrator.
@@ -37,6 +38,11 @@ package struct APISettings: Sendable {
             doc:
                 "Whether administrators of the API may change the configuration, and apply rule files that read `${file:…}` or "
                 + "`${env:…}` or write outside `files/`. That lets them read and write whatever the node's process can."
+        )
+        deletesBuiltInData = dashboard.declare(
+            "delete_built_in_data", .bool, default: false, emqx: .absent,
+            doc:
+                "Whether deleting the last built-in authenticator deletes all built-in users, and deleting the built-in source all its rules, as in EMQX."
         )
         trustedProxies = dashboard.declare(
             "proxy_trusted_addresses", .list(.addressRange), default: [], emqx: .absent,
