@@ -27,13 +27,13 @@ import Testing
         let started = try #require(load("mqtt: {max_mqueue_len: 5}\n", SharedSettings()).configuration)
         let shared = SharedSettings([
             "mqtt.max_inflight": "7", "mqtt.keepalive_backoff": "2", "retainer.max_payload_size": "9",
-            "mqtt.max_qos_allowed": "1", "log.level": "debug",
+            "mqtt.shared_subscription_strategy": "random", "log.level": "debug",
         ])
         let active = started.adoptingLiveKeys(of: try #require(load("{}\n", shared).configuration))
         #expect(active.mqtt.maxInflight == 7 && active.report.json("mqtt.max_inflight") == "7")
         #expect(active.mqtt.keepAliveMultiplier == 4 && active.mqtt.retainedPayloadLimit == 9)
         #expect(active.mqtt.queueLimits.messages == 10_000)
-        #expect(active.mqtt.maxQoS == 2 && active.report.json("mqtt.max_qos_allowed") == "2")
+        #expect(active.mqtt.sharedStrategy == .roundRobin)
         #expect(active.log.level == .warning)
     }
 

@@ -58,6 +58,7 @@ final class Admission {
         let keepAlive = (packet.version == .v5 ? settings.serverKeepAlive : nil) ?? packet.keepAlive
         connection.terms.connect = packet
         connection.terms.keepAliveTimeout = Int64(Double(keepAlive) * 1000 * settings.keepAliveMultiplier)
+        connection.terms.maxTopicAlias = UInt16(settings.maxTopicAlias)
         let properties = packet.properties
         connection.writer.limits.receiveMaximum = min(Int(properties.receiveMaximum ?? .max), settings.maxInflight)
         connection.writer.limits.topicAliasMaximum = min(Int(properties.topicAliasMaximum ?? 0), settings.maxTopicAlias)
@@ -226,7 +227,7 @@ final class Admission {
         let settings = context.settings
         connack.properties.receiveMaximum = settings.receiveMaximum < 65_535 ? UInt16(settings.receiveMaximum) : nil
         connack.properties.maximumPacketSize = UInt32(min(connection.reader.maxPacketSize, Self.maxAnnouncedPacketSize))
-        connack.properties.topicAliasMaximum = UInt16(settings.maxTopicAlias)
+        connack.properties.topicAliasMaximum = connection.terms.maxTopicAlias
         // [MQTT-3.2.2-9]
         if settings.maxQoS < 2 { connack.properties.maximumQoS = settings.maxQoS }
         if !settings.retainAvailable { connack.properties.retainAvailable = false }

@@ -15,6 +15,8 @@ struct ConnectTerms {
     var keepAliveTimeout: Int64 = 0
     /// The client's QoS 2 messages that may await their PUBREL.
     var receiveMaximum = 0
+    /// The highest Topic Alias that the client has been allowed.
+    var maxTopicAlias: UInt16 = 0
     var disconnectProperties = Properties()
     /// Subscriptions of the resumed session that a remote source has denied, until they are ended; nil if none was asked.
     var revoked: [Subscription]?

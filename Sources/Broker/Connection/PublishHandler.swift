@@ -95,10 +95,10 @@ final class PublishHandler {
     private func publishByAlias(
         _ packet: PublishView, _ session: Session, _ connection: Connection
     ) throws(ProtocolViolation) {
-        guard Int(packet.topicAlias) <= context.settings.maxTopicAlias else {
+        guard packet.topicAlias <= connection.terms.maxTopicAlias else {
             throw ProtocolViolation(
                 .topicAliasInvalid, clause: "MQTT-3.3.2-9",
-                "Topic Alias \(packet.topicAlias) exceeds the maximum of \(context.settings.maxTopicAlias).")
+                "Topic Alias \(packet.topicAlias) exceeds the maximum of \(connection.terms.maxTopicAlias).")
         }
         if packet.topic.count > 0 {
             try connection.inboundAliases.set(packet)

@@ -2,12 +2,14 @@
 
 import pytest
 
+from support.access import suback
 from support.api import serve
 from support.mqtt import Closed
 from support.waiting import wait_for
 from support.websocket import WebSocketClient
 
 ZONE = "configs/global_zone"
+TOPIC_ALIAS = 0x23
 
 EMQX_DEFAULTS = {
     "mqtt": {
@@ -59,6 +61,19 @@ def test_emqxs_defaults_are_accepted_and_applied(sluice, client):
     assert [shown[f"{name}_max"] for name in ("inflight", "mqueue", "subscriptions")] == [32, 1000, "infinity"]
 
 
+def test_capabilities_change_at_once_and_tuning_keys_get_a_warning(sluice, client):
+    node = serve(sluice)
+    earlier = client(node, version=5)
+    limits = {"max_topic_alias": 1, "max_qos_allowed": 1, "wildcard_subscription": False}
+    reply = node.api.request("PUT", ZONE, {"mqtt": limits, "force_shutdown": {"max_heap_size": "64MB"}})
+    assert reply.status == 200 and reply.headers["sluice-warning"].endswith(": force_shutdown.max_heap_size")
+    assert earlier.publish("t", b"", qos=1, properties={TOPIC_ALIAS: 9}) < 0x80
+    later = client(node, version=5)
+    assert suback(later, "t", "t/#", qos=2) == [1, 0xA2]
+    with pytest.raises(Closed):
+        later.publish("t", b"", qos=1, properties={TOPIC_ALIAS: 9})
+
+
 def test_flapping_detection_starts_at_once(sluice, client):
     node = serve(sluice)
     node.api.put(ZONE, {"flapping_detect": {"enable": True, "max_count": 2}})
@@ -71,13 +86,13 @@ def test_a_value_without_effect_changes_nothing(sluice):
     node = serve(sluice, env={"SLUICE_MQTT__MAX_MQUEUE_LEN": "5"})
     before = node.api.get(ZONE)
     for root, key, value, cause in [
-        ("mqtt", "retain_available", False, "restart"),
+        ("mqtt", "use_username_as_clientid", True, "restart"),
         ("mqtt", "max_mqueue_len", 6, "environment variable"),
         ("mqtt", "mqueue_priorities", {"t": 1}, "cannot change"),
         ("mqtt", "max_inflihgt", 1, "cannot change"),
         ("mqtt", "max_inflight", 0, "max_inflight"),
         ("mqtt", "response_information", "${file:/etc/hostname}", "single value"),
-        ("force_shutdown", "max_heap_size", "64MB", "cannot change"),
+        ("durable_sessions", "enable", True, "cannot change"),
         ("retainer", "max_payload_size", "2MB", "cannot change"),
     ]:
         body = {"mqtt": {"upgrade_qos": True}}

@@ -8,24 +8,30 @@ package enum ZoneSettings {
 
     private static let roots = ["mqtt", "flapping_detect"]
 
-    /// The defaults of EMQX's keys that Sluice lacks. Scripts send them along, and they ask for no change.
+    /// The defaults of EMQX's features that Sluice lacks. Scripts send them along, and they ask for no change.
     private static let absentDefaults: JSONValue = [
         "mqtt": [
-            "strict_mode": false, "keepalive_backoff": .number(0.75), "keepalive_check_interval": "30s",
-            "mqueue_priorities": "disabled", "mqueue_default_priority": "lowest", "clientid_override": "disabled",
-            "shared_subscription_initial_sticky_pick": "random",
+            "strict_mode": false, "keepalive_backoff": .number(0.75), "mqueue_priorities": "disabled",
+            "clientid_override": "disabled", "shared_subscription_initial_sticky_pick": "random",
         ],
-        "force_shutdown": [
-            "enable": true, "max_mailbox_size": 1000, "max_message_queue_len": 1000, "max_heap_size": "32MB",
-        ],
-        "force_gc": ["enable": true, "count": 16000, "bytes": "16MB"],
-        "durable_sessions": [
-            "enable": false, "batch_size": 100, "idle_poll_interval": "10s", "heartbeat_interval": "5s",
-            "renew_streams_interval": "1s", "session_gc_interval": "10m", "session_gc_batch_size": 100,
-            "subscription_count_refresh_interval": "5s", "disconnected_session_count_refresh_interval": "5s",
-            "message_retention_period": "1d", "force_persistence": false,
-        ],
+        "durable_sessions": ["enable": false, "force_persistence": false],
     ]
+
+    /// Whether a key only tunes EMQX's internals, or a feature that cannot be enabled here. Any value is accepted.
+    private static func isTuning(_ root: String, _ name: String) -> Bool {
+        switch root {
+        case "force_gc", "force_shutdown": true
+        case "durable_sessions": absentDefaults[root]?[name] == nil
+        default: root == "mqtt" && ["keepalive_check_interval", "mqueue_default_priority"].contains(name)
+        }
+    }
+
+    /// The keys of a request that are accepted and have no effect.
+    package static func tuningKeys(of request: JSONValue) -> [String] {
+        (request.members ?? [:]).flatMap { root, section in
+            (section.members ?? [:]).keys.filter { isTuning(root, $0) }.map { "\(root).\($0)" }
+        }.sorted()
+    }
 
     /// This node's active values.
     package static let show = ControlOperation<Empty, JSONValue>.query("zone.settings") { plane, _, _ in
@@ -38,7 +44,11 @@ package enum ZoneSettings {
         "zone.configure", audit: { ($0.members ?? [:]).keys.filter(roots.contains).sorted().joined(separator: " ") }
     ) { plane, caller, request in
         let active = plane.settings.active
-        let wanted = try differences(of: request, from: values(of: active))
+        // The nodes' own files may differ.
+        let others = try plane.gather(show, Empty(), as: caller).values
+        var seen: Set<String> = []
+        let wanted = try ([values(of: active)] + others).flatMap { try differences(of: request, from: $0) }
+            .filter { seen.insert($0.key).inserted }
         guard !wanted.isEmpty else { return try values(of: active) }
         for (key, value) in wanted { try check(key, value, in: active) }
         let changes: [String: String?] = Dictionary(wanted.map { ($0.key, $0.value.text) }) { $1 }
@@ -66,7 +76,8 @@ package enum ZoneSettings {
         }
         return sections.flatMap { root, section in
             (section.members ?? [:]).filter { name, value in
-                ![current, absentDefaults].contains { $0[root]?[name].map { isSame($0, value) } == true }
+                !isTuning(root, name)
+                    && ![current, absentDefaults].contains { $0[root]?[name].map { isSame($0, value) } == true }
             }.map { (key: "\(root).\($0.key)", value: $0.value) }
         }.sorted { $0.key < $1.key }
     }

@@ -56,10 +56,13 @@ struct Route: Sendable {
     }
 
     /// Adds the request's warnings as a header, since its response has no body.
-    var reportingWarnings: Route {
+    var reportingWarnings: Route { reportingWarning { $0.warnings.first.map { "a rule \($0.advice)" } } }
+
+    /// - Parameter warning: called after a request has succeeded.
+    func reportingWarning(_ warning: @escaping @Sendable (APIRequest) throws -> String?) -> Route {
         with(\.handler) { [handler] request in
             var reply = try handler(request)
-            reply.headers["sluice-warning"] = request.warnings.first.map { "a rule \($0.advice)".escaped }
+            reply.headers["sluice-warning"] = try warning(request)?.escaped
             return reply
         }
     }

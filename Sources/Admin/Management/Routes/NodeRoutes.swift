@@ -32,13 +32,16 @@ enum NodeRoutes {
         .get("/configs/global_zone", "Show the keys of mqtt and flapping_detect") {
             try $0.run(ZoneSettings.show, Empty())
         },
-        .send(
+        Route.send(
             .put, "/configs/global_zone", "Change keys of mqtt and flapping_detect for all nodes", body: JSONValue.self
         ) { request, zone -> JSONValue in
             do throws(ControlError) { return try request.run(ZoneSettings.change, zone) } catch {
                 guard error.kind == .rejected else { throw error }
                 throw APIError(400, "UPDATE_FAILED", error.message)
             }
+        }.reportingWarning { request in
+            let keys = ZoneSettings.tuningKeys(of: try request.decode(JSONValue.self))
+            return keys.isEmpty ? nil : "these keys have no effect: \(keys.joined(separator: ", ").prefix(1000))"
         },
     ]
 

@@ -77,14 +77,15 @@ package struct MQTTZone: Sendable {
             "max_topic_levels", .int(1...1024), default: 128, live: true,
             doc: "Maximum levels in a topic name or filter.")
         maxTopicAlias = mqtt.declare(
-            "max_topic_alias", .int(0...65535), default: 65535,
+            "max_topic_alias", .int(0...65535), default: 65535, live: true,
             doc: "Aliases a client may use; 0 also stops the broker from using them.")
-        maxQoS = UInt8(mqtt.declare("max_qos_allowed", .int(0...2), default: 2, doc: "Maximum QoS."))
-        retainAvailable = mqtt.declare("retain_available", .bool, default: true, doc: "Allows retained messages.")
+        maxQoS = UInt8(mqtt.declare("max_qos_allowed", .int(0...2), default: 2, live: true, doc: "Maximum QoS."))
+        retainAvailable = mqtt.declare(
+            "retain_available", .bool, default: true, live: true, doc: "Allows retained messages.")
         wildcardSubscription = mqtt.declare(
-            "wildcard_subscription", .bool, default: true, doc: "Whether filters may have wildcards.")
+            "wildcard_subscription", .bool, default: true, live: true, doc: "Whether filters may have wildcards.")
         sharedSubscription = mqtt.declare(
-            "shared_subscription", .bool, default: true, doc: "Whether `$share` is available.")
+            "shared_subscription", .bool, default: true, live: true, doc: "Whether `$share` is available.")
         sharedStrategy = mqtt.declare(
             "shared_subscription_strategy", FieldType<SharedStrategy>.choice, default: .roundRobin,
             doc: "How a group's subscriber is chosen for a message.")
