@@ -10,7 +10,7 @@ import Synchronization
 package struct SourceStatus: Sendable {
     package let id: String
     package let connectorID: String
-    /// `stopped` if it or all of its rules are disabled, and `standby` while another node is to subscribe.
+    /// `stopped` if it is disabled, or neither read nor connected, and `standby` while another node is to subscribe.
     package let status: String
     package let reason: String?
     package let received: Int
@@ -84,7 +84,8 @@ final class SourceService: Sendable {
     /// The sources that some node connects, and that have a client certificate.
     var certificateUsers: [CertificateUser] {
         let read = host.readers
-        return state.withLock { $0.definitions }.filter { $0.source.isEnabled && read[$0.id] != nil }.compactMap {
+        let (definitions, unread) = state.withLock { ($0.definitions, $0.unread) }
+        return definitions.filter { $0.source.isEnabled && read[$0.id] != nil || unread.contains($0.id) }.compactMap {
             definition in
             definition.source.clientCertificateFile.map { CertificateUser("source:\(definition.id)", .file($0)) }
         }
@@ -104,8 +105,9 @@ final class SourceService: Sendable {
         let loaded = definitions.map { definition in
             let status = sessions.status(ofSource: definition.id)
             let note = read[definition.id] == nil ? "no enabled rule reads it" : nil
-            let stop = !definition.source.isEnabled ? "it is disabled" : unread.contains(definition.id) ? nil : note
             var shown = status?.state ?? .standby
+            let connectsUnread = unread.contains(definition.id) && shown != .standby
+            let stop = !definition.source.isEnabled ? "it is disabled" : connectsUnread ? nil : note
             // Once it has a rule, it counts as connected only when it has subscribed.
             if shown == .idle { shown = note == nil ? .connecting : .connected }
             return SourceStatus(

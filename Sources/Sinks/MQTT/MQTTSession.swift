@@ -24,6 +24,9 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         /// Nil unless this node may connect.
         var instance: UInt32? { plan.followsLeader ? lastInstance ?? host?.instance : 0 }
 
+        /// Whether the other broker may be keeping messages for the session.
+        var mayHaveMessages: Bool { plan.isPersistent && (plan.hasSubscriptions || !earlierFilters.isEmpty) }
+
         /// - Returns: the time before which the actions with the source's topics have no rows left.
         func sentUntil(source: Int, now: Int64) -> Int64 {
             now - (plan.sources[source].returnTopics.keys.compactMap { host?.backlogAge(ofAction: $0) }.max() ?? 0)
@@ -132,14 +135,14 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     func abandon(_ publisher: MQTTPublisher) {
         window.disown(publisher)
         // A broker may keep a refusal for as long as the connection lasts.
-        if publishers.count == 1, wanted?.plan.keepsConnection != true { disconnect(isFinal: false) }
+        if publishers.count == 1, wanted?.plan.staysConnected != true { disconnect(isFinal: false) }
     }
 
     /// - Parameter isStuck: its transfer has timed out or was cancelled. The connection is replaced if it owes answers.
     func detach(_ publisher: MQTTPublisher, isStuck: Bool) {
         publishers.removeAll { $0 === publisher }
         window.disown(publisher)
-        if publishers.isEmpty, wanted?.plan.keepsConnection != true, current?.drainEnd == nil {
+        if publishers.isEmpty, wanted?.plan.staysConnected != true, current?.drainEnd == nil {
             disconnect(isFinal: isFinal)
         } else if isStuck, let connection = client.connection, connection.isEstablished, !window.isQuiet(connection) {
             disconnect(isFinal: false)
@@ -225,6 +228,11 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         let isReady = subscriber.load(wanted, instance: instance) { [self] in client.execute { self.reconcile() } }
         guard isReady else { return }
         wanted.plan.hasSubscriptions = !subscriber.recorded.isEmpty
+        // The session stays offline, so that the broker queues its messages or gives them to its group.
+        if wanted.plan.isIdle, wanted.mayHaveMessages, !hasTransfer {
+            for monitor in wanted.activeMonitors { monitor.set(.standby) }
+            return
+        }
         if failures == 0 { for monitor in wanted.activeMonitors { monitor.set(.connecting) } }
         connect(Attempt(assignment: wanted, instance: instance, triesBridge: wanted.plan.triesBridge))
     }
@@ -263,9 +271,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         }
         if plan.isIdle {
             connect.will = nil
-            // A session with subscriptions stays offline, so that the broker queues its messages or gives them to its group.
-            if plan.isPersistent, plan.hasSubscriptions || !attempt.assignment.earlierFilters.isEmpty {
-                connect.clientID += "-idle"
+            // An empty session would later be taken for one with unknown subscriptions.
+            if !attempt.assignment.mayHaveMessages {
                 connect.cleanStart = true
                 connect.properties.sessionExpiryInterval = nil
             }

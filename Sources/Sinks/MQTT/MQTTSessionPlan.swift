@@ -13,7 +13,8 @@ package struct MQTTSessionPlan: Sendable {
         package let definition: MQTTSource
         /// It is enabled, and an enabled rule reads it.
         package var isRunning: Bool
-        /// It is enabled, and no rule names it. It shows the state of the connection, and does not subscribe.
+        /// It is enabled, and no rule names it. It shows the state of the connection, and does not subscribe. Never with a
+        /// configured client id, under which another program may have left a session with messages.
         package var isUnread = false
         /// Its rules pass the retain flag on.
         package let mirrorsRetained: Bool

@@ -298,33 +298,54 @@ def test_an_archive_records_a_sources_messages_and_rules_try_reads_them(sluice, 
     assert '{"topic":"down/a"}' in result.stdout
 
 
-@pytest.mark.parametrize("connector", [{}, {"clientid": "fixed", "proto_ver": "v5"}])
-def test_a_source_without_a_rule_connects_and_leaves_its_session_alone(
-    sluice, client, faulty_receiver, remote, connector
-):
-    receiver = faulty_receiver()
-    connector = connector | {"will": {"topic": "state", "payload": "off", "online_payload": "on", "retain": True}}
-    files = rules(remote, hook(receiver), connector=connector)
-    unread = {"in.yaml": files["in.yaml"].partition("rules:")[0]}
-    watcher, publisher = client(remote), client(remote)
+def without_rules(files):
+    return {"in.yaml": files["in.yaml"].partition("rules:")[0]}
+
+
+def test_a_source_without_a_rule_connects_only_until_it_has_a_session(sluice, client, faulty_receiver, closing):
+    remote, receiver = closing(Mosquitto("use_username_as_clientid true\nlog_type all")).start(), faulty_receiver()
+    will = {"topic": "state", "payload": "off", "online_payload": "on", "retain": True}
+    copy = {"republish": {"topic": "local/${topic}", "retain": "${retain}"}}
+    files = rules(remote, hook(receiver), copy, connector={"username": "edge", "will": will})
+    watcher = client(remote, username="watcher")
     watcher.subscribe("state")
-    broker = sluice(rules=unread)
+    broker = sluice(rules=without_rules(files))
     wait_for_status(broker)
     watcher.nothing_came("sync")
-    for number in range(2):
-        edit(broker, files)
-        wait_for_status(broker)
-        assert watcher.message().payload == b"on"
-        edit(broker, unread)
-        assert watcher.message().payload == b"off"
-        wait_for(lambda number=number: remote.log.count("-idle (") > number)
-        publisher.publish("down/a", str(number), qos=1)
     edit(broker, files)
-    wait_for(lambda: numbers(receiver) == [0, 1])
-    assert source(broker)["sessions_lost"] == 0
-    edit(broker, unread)
+    wait_for_status(broker)
+    assert watcher.message().payload == b"on"
+    assert "$share/" not in remote.log, "the early connection has left a session"
+    edit(broker, without_rules(files))
+    assert watcher.message().payload == b"off"
+    watcher.publish("down/a", "0", qos=1)
+    wait_for_status(broker, "stopped")
+    edit(broker, files)
+    wait_for(lambda: numbers(receiver) == [0])
+    assert (source(broker)["sessions_lost"], remote.log.count(" as edge ")) == (0, 3)
+
+
+def test_a_source_without_a_rule_shows_an_outage(sluice, remote):
+    broker = sluice(rules=without_rules(rules(remote)))
+    wait_for_status(broker)
     remote.stop()
     wait_for_status(broker, "disconnected")
+
+
+def test_a_source_without_a_rule_leaves_the_session_of_its_client_id_offline(sluice, client, faulty_receiver, closing):
+    remote, receiver = closing(Mosquitto("queue_qos0_messages true")).start(), faulty_receiver()
+    predecessor = client(remote, "fixed", clean=False)
+    predecessor.subscribe("down/#", qos=1)
+    predecessor.disconnect()
+    wait_for(lambda: "fixed disconnected" in remote.log)
+    client(remote).publish("down/a", "0")
+    files = rules(remote, hook(receiver), connector={"clientid": "fixed"})
+    unused = to_yaml({"actions": {"mqtt": {"up": {"connector": "central", "parameters": {"topic": "up"}}}}})
+    broker = sluice(rules={"in.yaml": without_rules(files)["in.yaml"] + unused + "\n"})
+    assert source(broker)["status"] == "stopped"
+    edit(broker, files)
+    wait_for(lambda: numbers(receiver) == [0])
+    assert remote.log.count(" as fixed ") == 2
 
 
 def test_the_api_manages_sources(sluice, client, remote):

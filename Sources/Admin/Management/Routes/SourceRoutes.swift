@@ -48,7 +48,9 @@ enum SourceRoutes {
         let nodes = try request.gather(SourceOperations.list, Empty())
         return objects.map { object in
             let records = nodes.map { $0.value.first { $0.id == object.id } }
-            let active = records.compactMap { $0 }.first { $0.status != "standby" }
+            // Only one node connects a source that no rule reads, and the others show it as stopped.
+            let candidates = records.compactMap { $0 }.filter { $0.status != "standby" }
+            let active = candidates.first { $0.status != "stopped" } ?? candidates.first
             var result = object.definition.adding([
                 "id": .string(object.id), "type": .string(object.type), "name": .string(object.name),
                 "enable": .boolean(object.definition["enable"]?.boolean ?? true),

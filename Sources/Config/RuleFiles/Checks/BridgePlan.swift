@@ -60,7 +60,7 @@ package struct BridgePlan {
         var member = MQTTSessionPlan.Source(
             source, isRunning: source.isEnabled && !readers.isEmpty,
             mirrorsRetained: readers.contains(where: passesRetain))
-        member.isUnread = source.isEnabled && rules.isEmpty
+        member.isUnread = source.isEnabled && rules.isEmpty && source.fixedClientID == nil
         // A disabled source may be the predecessor of another one with its client id.
         if let known = indexes[source.session], !source.isEnabled,
             !source.connector.canShareSession(of: sessions[known].connector)
