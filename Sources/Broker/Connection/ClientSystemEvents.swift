@@ -95,9 +95,7 @@ final class ClientSystemEvents {
             return context.logger.error(
                 "A system message is too large to be published.", metadata: ["client.id": "\(clientID.bounded)"])
         }
-        withExtendedLifetime(payload) {
-            order.publish(event, of: TopicPlaceholders.level(for: clientID), payload: payload.bytes, epoch: epoch)
-        }
+        withExtendedLifetime(payload) { order.publish(event, of: clientID, payload: payload.bytes, epoch: epoch) }
     }
 
     private func object(_ members: Members) -> StoredValue {

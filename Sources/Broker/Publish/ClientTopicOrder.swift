@@ -11,6 +11,9 @@ import MQTTCodec
 final class ClientTopicOrder: @unchecked Sendable {
     /// The User Property that has the epoch.
     private static let epochName = "sluice-epoch"
+    /// The User Property that has a client id which cannot be a level of a topic. Its level is empty, because any other
+    /// text is the id of another client, whom an access rule may allow to read that topic.
+    private static let clientName = "sluice-clientid"
     /// The clients of one generation of ``epochs``.
     private static let maxClients = 100_000
 
@@ -33,15 +36,15 @@ final class ClientTopicOrder: @unchecked Sendable {
         self.context = context
     }
 
-    /// - Parameters:
-    ///   - clientID: as one level of a topic.
-    ///   - epoch: nil for a message that is never dropped.
+    /// - Parameter epoch: nil for a message that is never dropped.
     func publish(_ event: String, of clientID: String, payload: Bytes, epoch: UInt64?) {
         var properties = Properties()
         if let epoch { properties.userProperties = [.init(name: Self.epochName, value: String(epoch))] }
+        let level = TopicPlaceholders.isLiteral(clientID) ? clientID : ""
+        if level.isEmpty { properties.userProperties.append(.init(name: Self.clientName, value: clientID)) }
         let encoded = OutputBuffer()
         properties.appendForwarded(to: encoded)
-        let topic = "$SYS/brokers/\(context.nodeName)/clients/\(clientID)/\(event)"
+        let topic = "$SYS/brokers/\(context.nodeName)/clients/\(level)/\(event)"
         guard topic.utf8.count <= 65_535 else {
             return context.lines.warning(
                 "A client id is too long for a $SYS topic.", metadata: ["client.id": "\(clientID.bounded)"])
@@ -57,9 +60,10 @@ final class ClientTopicOrder: @unchecked Sendable {
     @inline(never)
     private func takesSystem(_ message: MessageView) -> Bool {
         guard message.traits.qos == 0, message.topic.starts(with: "$SYS/brokers/".utf8) else { return false }
-        let levels = message.topic.split(separator: UInt8(ascii: "/"))
+        let levels = message.topic.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         guard levels.count == 6, levels[3].elementsEqual("clients".utf8) else { return false }
-        send(Message.make(copying: message), about: topicHash(Bytes(rebasing: levels[4])), isOwn: false)
+        let clientID = Self.property(Self.clientName, of: message) ?? Bytes(rebasing: levels[4])
+        send(Message.make(copying: message), about: topicHash(clientID), isOwn: false)
         return true
     }
 
@@ -73,7 +77,8 @@ final class ClientTopicOrder: @unchecked Sendable {
     private func deliver(_ message: Message, about client: UInt64, isOwn: Bool) {
         defer { withExtendedLifetime(message) {} }
         let view = message.view
-        if let epoch = Self.epoch(in: view.properties), !advance(client, to: epoch) { return }
+        let epoch = Self.property(Self.epochName, of: view).flatMap { UInt64(String(decoding: $0, as: UTF8.self)) }
+        if let epoch, !advance(client, to: epoch) { return }
         if isOwn {
             pipeline.publish(message)
         } else {
@@ -81,10 +86,15 @@ final class ClientTopicOrder: @unchecked Sendable {
         }
     }
 
-    /// The property is the only one: its identifier (1), and its name and value after their lengths (2).
-    private static func epoch(in properties: Bytes) -> UInt64? {
-        guard properties.dropFirst(3).starts(with: epochName.utf8) else { return nil }
-        return UInt64(String(decoding: properties.dropFirst(5 + epochName.utf8.count), as: UTF8.self))
+    /// A User Property has its identifier (1), and its name and value after their lengths (2).
+    private static func property(_ name: String, of message: MessageView) -> Bytes? {
+        var value: Bytes?
+        PublishView.forEach(message.properties) { identifier, bytes in
+            guard identifier == PropertyIdentifier.userProperty.rawValue else { return }
+            let nameEnd = 3 + Int(bytes[1]) << 8 + Int(bytes[2])
+            if bytes[3..<nameEnd].elementsEqual(name.utf8) { value = Bytes(rebasing: bytes[(nameEnd + 2)...]) }
+        }
+        return value
     }
 
     /// - Returns: false if the client has had a higher epoch.

@@ -5,13 +5,6 @@ enum TopicPlaceholders {
         !name.utf8.contains { $0 == UInt8(ascii: "+") || $0 == UInt8(ascii: "#") || $0 == UInt8(ascii: "/") || $0 == 0 }
     }
 
-    /// The name as one level of a topic, with `/`, `+`, `#` and NUL percent-encoded.
-    static func level(for name: String) -> String {
-        guard !isLiteral(name) else { return name }
-        let escapes: [Unicode.Scalar: String] = ["/": "%2F", "+": "%2B", "#": "%23", "\0": "%00"]
-        return name.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
-    }
-
     /// Puts the values in, each once: what a value brings is not looked at again.
     /// - Returns: nil when a value that is asked for could mean more than itself, or is absent.
     static func fill(_ text: String, _ values: [(name: String, value: String?)]) -> String? {

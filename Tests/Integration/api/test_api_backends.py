@@ -252,12 +252,24 @@ def test_a_source_of_the_api_is_disabled_before_its_rules_are_cleared(node):
 def test_any_client_id_has_system_events(node, client):
     watcher = client(node)
     watcher.subscribe("$SYS/brokers/+/clients/+/connected")
-    client(node, "+" * 30_000)
+    client(node, "x" * 65_510)
     node.wait_for_output("too long for a .SYS topic")
-    for name, level in [("site/7", "site%2F7"), ("aGk+x==#", "aGk%2Bx==%23")]:
+    for name, level in [("site/7", ""), ("site%2F7", "site%2F7"), ("aGk+x==#", "")]:
         client(node, name)
         event = watcher.message()
         assert (event.topic.split("/")[4], json.loads(event.payload)["clientid"]) == (level, name)
+
+
+def test_clients_that_share_a_system_topic_keep_their_events(cluster, client):
+    nodes = serve_cluster(cluster)
+    watchers = [client(node) for node in nodes[:2]]
+    for watcher in watchers:
+        watcher.subscribe("$SYS/brokers/+/clients/+/disconnected")
+    names = ["a/b", "a%2Fb", "c/d"]
+    devices = [client(nodes[0], name) for name in names]
+    for name, device in zip(names, devices, strict=True):
+        device.disconnect()
+        assert [json.loads(watcher.message().payload)["clientid"] for watcher in watchers] == [name, name]
 
 
 def test_a_subscription_to_an_emqx_queue_gets_a_warning(node, client):
