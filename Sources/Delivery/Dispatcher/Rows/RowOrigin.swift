@@ -122,6 +122,14 @@ struct RowOrigin {
         if part == 6 { traceContext = TraceContext(parent: rest.counted(), state: rest.counted()) }
     }
 
+    /// Most origins are too short to have one, and need not be parsed.
+    static func traceContext(of frame: RowFrame) -> TraceContext? {
+        let bytes = frame.origin
+        guard bytes.count >= size else { return nil }
+        let rowLength = Int(bytes.loadUnaligned(fromByteOffset: 16, as: UInt32.self).bigEndian)
+        return bytes.count - size - rowLength - 24 > TraceContext.minParentBytes ? RowOrigin(frame).traceContext : nil
+    }
+
     /// - Parameters:
     ///   - row: nil for an empty copy, which no version decodes.
     ///   - arena: knows the row's payloads.

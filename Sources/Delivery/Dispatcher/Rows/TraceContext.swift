@@ -9,6 +9,7 @@ package struct TraceContext {
     /// Empty if the message has no valid one.
     package let state: Bytes
 
+    static let minParentBytes = 55
     private static let maxBytes = 512
 
     /// Nil unless `parent` is valid.
@@ -41,7 +42,7 @@ package struct TraceContext {
 
     /// That of a queued row's message.
     package init?(of frame: RowFrame) {
-        guard let context = RowOrigin(frame).traceContext else { return nil }
+        guard let context = RowOrigin.traceContext(of: frame) else { return nil }
         self = context
     }
 
@@ -55,7 +56,7 @@ package struct TraceContext {
 
     /// `version-traceid-parentid-flags` in lowercase hex. A later version may have more fields. [W3C Trace Context §3.2]
     package static func isParent(_ text: Bytes) -> Bool {
-        guard (55...maxBytes).contains(text.count), !text.starts(with: "ff".utf8) else { return false }
+        guard (minParentBytes...maxBytes).contains(text.count), !text.starts(with: "ff".utf8) else { return false }
         let dash = UInt8(ascii: "-")
         let isWellFormed = text.indices.allSatisfy { index in
             switch index {
