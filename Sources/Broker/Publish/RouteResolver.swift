@@ -52,11 +52,11 @@ final class RouteResolver {
         return route.generation == generation ? route : read(topic, hash: hash).takeUnretainedValue()
     }
 
-    /// Applies changed `topic_metrics`.
+    /// Applies changed settings. A cached route has passed `mqtt.max_topic_levels`, and knows whether it is counted. Not
+    /// while a message is being published.
     func adopt(_ topics: CountedTopics?) {
-        guard topics !== context.countedTopics else { return }
         context.countedTopics = topics
-        router.wildGeneration.wrappingAdd(1, ordering: .acquiringAndReleasing)
+        cache.removeAll()
     }
 
     /// Releases outdated routes, and so the sessions that they retain.

@@ -2,6 +2,7 @@ package import Broker
 import ConfigSchema
 package import Logging
 package import Membership
+import Mesh
 package import NodeConfig
 import Problems
 import Storage
@@ -35,6 +36,12 @@ package final class SettingsDeployment: Sendable {
         var refusal = ""
         var isContributing = false
     }
+
+    /// The keys that a node below ``ClusterFeatures/liveSettings`` reads only when it starts.
+    private static let laterLiveKeys: Set = [
+        "mqtt.max_packet_size", "mqtt.max_clientid_len", "mqtt.max_topic_levels", "mqtt.max_awaiting_rel",
+        "mqtt.server_keepalive", "mqtt.exclusive_subscription", "flapping_detect",
+    ]
 
     private let node: BrokerNode
     private let follower: StateFollower
@@ -108,8 +115,25 @@ package final class SettingsDeployment: Sendable {
                     "\(key) is too long: a key has at most \(MetaLimits.settingKey) bytes, its value \(MetaLimits.setting)"
                 ))
         }
+        if changes.contains(where: { $0.value != nil && Self.isKey($0.key, within: ["topic_metrics"]) }) {
+            do throws(ControlError) { try requireFeatureLevel(ClusterFeatures.liveSettings) } catch {
+                throw .other(error)
+            }
+        }
         try follower.sync { () throws(Failure) in try commit(changes) }
-        return changes.keys.filter { !BrokerConfiguration.liveKeys.contains($0) }.sorted()
+        let hasOldNode = follower.store?.state.members.values.contains {
+            $0.featureLevel < ClusterFeatures.liveSettings
+        }
+        return changes.keys.filter {
+            !Self.isLive($0) || hasOldNode == true && Self.isKey($0, within: Self.laterLiveKeys)
+        }.sorted()
+    }
+
+    private static func isLive(_ key: String) -> Bool { isKey(key, within: BrokerConfiguration.liveKeys) }
+
+    /// Whether it is one of the keys, or below one.
+    private static func isKey(_ key: String, within keys: Set<String>) -> Bool {
+        keys.contains { (key + ".").utf8.starts(with: ($0 + ".").utf8) }
     }
 
     /// On the follower's queue, like everything below.
@@ -200,7 +224,7 @@ package final class SettingsDeployment: Sendable {
 
     private func warnAboutRestart(_ shared: SharedSettings, _ before: SharedSettings) {
         let keys = Set(shared.values.keys).union(before.values.keys)
-            .filter { shared.values[$0] != before.values[$0] && !BrokerConfiguration.liveKeys.contains($0) }
+            .filter { shared.values[$0] != before.values[$0] && !Self.isLive($0) }
         guard !keys.isEmpty else { return }
         logger.warning(
             "Cluster settings have changed; these take effect when the node restarts.",
