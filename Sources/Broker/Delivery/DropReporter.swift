@@ -87,7 +87,10 @@ final class DropReporter {
     @inline(never)
     func dropped(_ message: MessageView, reason: MessageDropReason) {
         counters.countMessagesDropped(reason)
-        context.countedTopics?.find(message.topic)?.countDropped()
+        // A message that fails these has not been counted as published either. [EMQX: topic metrics]
+        if reason != .validationFailed, reason != .transformationFailed {
+            context.countedTopics?.find(message.topic)?.countDropped()
+        }
         if rules.wantsDropped { rules.messageDropped(message, reason: reason.text) }
     }
 

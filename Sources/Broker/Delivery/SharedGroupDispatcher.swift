@@ -34,7 +34,10 @@ final class SharedGroupDispatcher {
     /// Delivers to one member of each of the route's groups.
     @inline(never)
     func dispatch(_ message: MessageView, _ publication: inout Publication, route: Route) {
-        for group in route.groups { deliverToGroup(message, &publication, group: group, client: message.publisherName) }
+        for group in route.groups {
+            deliverToGroup(
+                message, &publication, group: group, client: message.publisherName, mayBeCounted: route.isCounted)
+        }
     }
 
     /// - Parameters:
@@ -42,14 +45,14 @@ final class SharedGroupDispatcher {
     ///   - passes: how many nodes have passed the message on.
     func deliverToGroup(
         _ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes,
-        passes: UInt8 = 0
+        passes: UInt8 = 0, mayBeCounted: Bool = true
     ) {
         var choice = choose(in: group, topic: message.topic, client: client)
         if message.traits.qos == 0, !storedMembers.isEmpty, choice?.isStored == true {
             choice = storedChoice(in: group, topic: message.topic, client: client) ?? choice
         }
         switch choice {
-        case .member(let member): deliver(message, &publication, to: member, in: group)
+        case .member(let member): deliver(message, &publication, to: member, in: group, mayBeCounted: mayBeCounted)
         case .node(let slot, let isStored) where !isStored || message.traits.qos == 0:
             forwarding?.forward(
                 message, group: group.group, to: slot, hop: GroupHop(passes: passes, isForStored: isStored))
@@ -144,25 +147,30 @@ final class SharedGroupDispatcher {
     }
 
     private func deliver(
-        _ message: MessageView, _ publication: inout Publication, to member: Subscription, in group: GroupSnapshot
+        _ message: MessageView, _ publication: inout Publication, to member: Subscription, in group: GroupSnapshot,
+        mayBeCounted: Bool = true
     ) {
         if member.session.isStored, context.settings.grantedQoS(message.traits.qos, member.options.qos) > 0 {
             return publishStored(message, &publication, in: group)
         }
         let shard = member.session.place.shard
-        guard shard != context.index else { return offer(message, &publication, to: member) }
+        guard shard != context.index else {
+            return offer(message, &publication, to: member, mayBeCounted: mayBeCounted)
+        }
         let copy = publication.copy(of: message)
         outboxes.outbox(for: shard).append(copy, to: member)
     }
 
     /// [MQTT-4.8.2-3]
-    private func offer(_ message: MessageView, _ publication: inout Publication, to member: Subscription) {
+    private func offer(
+        _ message: MessageView, _ publication: inout Publication, to member: Subscription, mayBeCounted: Bool = true
+    ) {
         var identifiers = SubscriptionIdentifiers()
         identifiers.add(member.options.subscriptionIdentifier)
         identifiers.sharedGroup = member.sharedGroup.load(ordering: .relaxed)
         delivery.offer(
             message, &publication, qos: context.settings.grantedQoS(message.traits.qos, member.options.qos),
             isRetained: member.options.retainAsPublished && message.traits.isRetained, identifiers: identifiers,
-            session: member.session)
+            session: member.session, mayBeCounted: mayBeCounted)
     }
 }

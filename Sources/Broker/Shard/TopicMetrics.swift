@@ -9,9 +9,9 @@ package final class TopicMetrics: Sendable {
         /// When this node began to count.
         package let createdAt: Int64
         package var resetAt: Int64?
-        /// In the order of ``TopicMetrics/names``, like the next.
+        /// In the order of ``TopicMetrics/names``.
         package var counts = TopicCounters.names.map { _ in 0 }
-        /// Per second.
+        /// Per second, in the order of ``TopicMetrics/names``.
         package var rates = TopicCounters.names.map { _ in 0.0 }
     }
 

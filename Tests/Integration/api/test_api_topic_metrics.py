@@ -1,9 +1,11 @@
 """`/mqtt/topic_metrics`."""
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 from support.api import serve, serve_cluster
+from support.cluster import alarms
 from support.waiting import wait_for
 
 BASE = "mqtt/topic_metrics"
@@ -51,6 +53,16 @@ def test_live_queued_and_retained_messages_are_counted(sluice, client):
     assert [entry["topic"] for entry in api.put(BASE, {"action": "reset"})] == [topic]
 
 
+def test_a_message_that_fails_a_validation_is_not_counted(sluice, client):
+    check = {"type": "sql", "sql": "SELECT * WHERE qos = 2"}
+    validation = {"name": "v", "topics": ["t"], "strategy": "all_pass", "failure_action": "drop", "checks": [check]}
+    rules = {"v.json": json.dumps({"version": 2, "schema_validation": {"validations": [validation]}})}
+    node = serve(sluice, rules=rules, config={"topic_metrics": {"t": "t"}})
+    for qos in 1, 2:
+        client(node).publish("t", "{}", qos=qos)
+    assert counts(node.api, "t") == {"in": 1, "qos2.in": 1, "dropped": 1}
+
+
 def test_bad_requests_get_emqxs_codes(sluice):
     node = serve(sluice, config={"topic_metrics": {f"n{n}": f"t/{n}" for n in range(511)}})
     api = node.api
@@ -92,3 +104,15 @@ def test_a_cluster_keeps_concurrent_registrations_and_adds_up(cluster, client):
     assert counts(nodes[1].api, "t/0") == {}
     nodes[1].api.delete(path("t/0"))
     assert nodes[2].api.error("GET", path("t/0"))[0] == 404
+    assert not any("when the node restarts" in node.output for node in nodes)
+
+
+def test_concurrent_registrations_at_the_limit_leave_valid_settings(cluster):
+    nodes = serve_cluster(cluster, config={"topic_metrics": {f"n{n}": f"t/{n}" for n in range(511)}})
+    with ThreadPoolExecutor(3) as pool:
+        statuses = list(pool.map(lambda n: nodes[n].api.request("POST", BASE, {"topic": f"x{n}"}).status, range(3)))
+    assert sorted(statuses) in ([200, 409, 409], [409, 409, 409])
+    accepted = [f"x{n}" for n in range(3) if statuses[n] == 200]
+    assert list(nodes[0].ask("conf shared").values()) == accepted
+    assert [topic for topic in topics(nodes[0].api) if topic[0] == "x"] == accepted
+    wait_for(lambda: not any("settings_not_in_force" in alarms(node) for node in nodes))

@@ -45,12 +45,17 @@ package enum TopicMetricOperations {
         guard keys(of: topic.id, in: plane.settings.active).isEmpty else {
             throw ControlError(.alreadyExists, "the topic is already registered")
         }
-        guard plane.settings.active.mqtt.topics.counted.count < TopicOptions.maxCounted else {
-            throw ControlError(
-                .tooLarge, "at most \(TopicOptions.maxCounted) topics can be registered\nNext: delete one")
-        }
         let key = "topic_metrics.api_" + String(stableHash(text: topic.id), radix: 16)
-        return try change([key: JSONValue.string(topic.id).text], plane, caller)
+        func isFull() -> Bool { plane.settings.active.mqtt.topics.counted.count >= TopicOptions.maxCounted }
+        do {
+            _ = try change([key: JSONValue.string(topic.id).text], plane, caller)
+        } catch let error as ControlError where error.kind == .rejected && isFull() {
+            throw tooMany
+        }
+        // Another node may have given the last place away meanwhile, and each node keeps the topic that it saw first.
+        guard isFull(), try lacksRoom(for: topic.id, plane, caller) else { return Done() }
+        _ = try change([key: nil], plane, caller)
+        throw tooMany
     }
 
     package static let remove = ControlOperation<Target, Done>.change("topic_metrics.del", audit: \.id) {
@@ -69,6 +74,17 @@ package enum TopicMetricOperations {
 
     private static let notRegistered = ControlError(
         .notFound, "the topic is not registered\nNext: POST /api/v5/mqtt/topic_metrics")
+
+    private static let tooMany = ControlError(
+        .tooLarge, "at most \(TopicOptions.maxCounted) topics can be registered\nNext: delete one")
+
+    /// Whether some node counts the most topics that it can, and not this one.
+    private static func lacksRoom(for topic: String, _ plane: ControlPlane, _ caller: Caller) throws -> Bool {
+        try plane.gather(list, Selection(topic: nil), as: caller).answers.contains { node in
+            node.value.count >= TopicOptions.maxCounted
+                && !node.value.contains { ByteString($0.topic) == ByteString(topic) }
+        }
+    }
 
     private static func keys(of topic: String, in configuration: BrokerConfiguration) -> [String] {
         configuration.mqtt.topics.counted.filter { ByteString($0.value) == ByteString(topic) }

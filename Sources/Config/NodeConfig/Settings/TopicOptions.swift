@@ -49,7 +49,7 @@ package struct TopicOptions: Sendable {
                 "at most \(Self.maxCounted) topics, under names without a dot"
             ) {
                 $0.count { !$0.value.isEmpty } <= Self.maxCounted && !$0.contains { $0.name.contains(".") }
-            }, default: [], live: true,
+            }, default: [], live: true, emqx: .other("topic_metrics[].topic"),
             doc:
                 "The topics whose messages `/mqtt/topic_metrics` counts, each under any name: `{door: hall/door}`. An empty topic disables its entry."
         )
