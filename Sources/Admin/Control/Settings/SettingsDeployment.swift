@@ -40,7 +40,8 @@ package final class SettingsDeployment: Sendable {
     /// The keys that a node below ``ClusterFeatures/liveSettings`` reads only when it starts.
     private static let laterLiveKeys: Set = [
         "mqtt.max_packet_size", "mqtt.max_clientid_len", "mqtt.max_topic_levels", "mqtt.max_awaiting_rel",
-        "mqtt.server_keepalive", "mqtt.exclusive_subscription", "flapping_detect",
+        "mqtt.server_keepalive", "mqtt.exclusive_subscription", "mqtt.max_topic_alias", "mqtt.max_qos_allowed",
+        "mqtt.retain_available", "mqtt.wildcard_subscription", "mqtt.shared_subscription", "flapping_detect",
     ]
 
     private let node: BrokerNode
