@@ -16,10 +16,11 @@ PLANT = """version: 1
 connectors:
   mqtt:
     central: {server: "127.0.0.1:CLOSED"}
+    standby: {server: "127.0.0.1:CLOSED", clientid: site1}  # with a fixed id, it connects only for a rule
 sources:
   mqtt:
     commands: {connector: central, parameters: {topic: "site1/command/#"}}
-    spare: {connector: central, parameters: {topic: "site1/spare"}}
+    spare: {connector: standby, parameters: {topic: "site1/spare"}}
 actions:
   file:
     log: {path: plant.jsonl}
