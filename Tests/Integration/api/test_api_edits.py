@@ -151,7 +151,7 @@ def test_a_refused_edit_changes_nothing(node):
         node, edit("disable", "webhook", name), edit("rename", "webhook", name, to=other)
     )
     assert "read-only" in refusal(node, edit("rename", "webhook", "filed", to=unique("w")))
-    assert "read-only" in refusal(node, edit("rename", "webhook", name, to="filed"))
+    assert "already exists in" in refusal(node, edit("rename", "webhook", name, to="filed"))
     assert "a name must be" in refusal(node, edit("duplicate", "webhook", name, to="<b>"))
     assert "holds a secret" in refusal(node, edit("share", "webhook", name, to=unique("a")))
     assert "no inline action" in refusal(node, edit("share", "webhook", name, to=unique("a"), index=-1))

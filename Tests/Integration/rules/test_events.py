@@ -40,6 +40,9 @@ actions:
 {files}
 payloads:
   typed: {{topics: typed, format: json}}
+message_transformation:
+  transformations:
+    - {{name: stamp, topics: stamped, failure_action: drop, operations: [{{key: payload.sender, value: clientid}}]}}
 rules:
   all: {{sql: 'SELECT * FROM "$events/#"', actions: ["file:all"], undefined_as: "null"}}
   published: {{sql: 'SELECT * FROM "t/#"', actions: ["file:published"], undefined_as: "null"}}
@@ -70,6 +73,7 @@ def story():
         subject.ping()
         other.publish("nobody/listens", b"x", qos=1)
         other.publish("typed", b"no JSON", qos=1)
+        other.publish("stamped", b"no JSON", qos=1)
         other.subscribe("own", qos=1, options=NO_LOCAL)
         other.publish("own", b"x", qos=1)
         absent = Client(broker.port, "absent", version=5, username="u3", properties={SESSION_EXPIRY: 60})
@@ -169,7 +173,7 @@ def test_access_control_says_what_is_decided_today(story):
         ("subject", "subscribe", "t/+"), ("subject", "subscribe", "shared/x"), ("other", "subscribe", "own"),
         ("other", "publish", "t/1"), ("other", "publish", "t/2"), ("other", "publish", "nobody/listens"),
         ("other", "publish", "own"), ("other", "publish", "typed"), ("absent", "subscribe", "later"),
-        ("other", "publish", "later")}
+        ("other", "publish", "later"), ("other", "publish", "stamped")}
     assert {(line["result"], line["authz_source"]) for line in of(lines, "client.check_authz_complete")} == {("allow", "default")}
 
 
