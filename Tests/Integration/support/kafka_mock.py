@@ -73,7 +73,9 @@ class MockKafka:
                 consumer.seek(partition, 0)
 
             def has_all():
-                found.extend(record for records in consumer.poll(100, 100_000).values() for record in records)
+                # The mock returns one batch for each fetch, so a pause between polls would add up.
+                while len(found) < sum(ends.values()) and (polled := consumer.poll(100, 100_000)):
+                    found.extend(record for records in polled.values() for record in records)
                 return len(found) >= sum(ends.values())
 
             wait_for(has_all, what=lambda: f"{ends}, have {len(found)} records")
