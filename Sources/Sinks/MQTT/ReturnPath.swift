@@ -55,8 +55,9 @@ final class ReturnPath {
     /// - Parameter runtime: has the clock of the row's timestamp.
     func noteConfirmed(_ row: RowFrame, _ runtime: any Runtime) {
         guard MQTTRecord.flags(row.headers) & MQTTRecord.retainFlag != 0, matches(row) else { return }
-        let age = max(0, runtime.read().wall - row.eventMilliseconds)
+        // A pause between the two readings must not make the row seem newer than a message that it has crossed.
         let now = MonotonicClock.milliseconds
+        let age = max(0, runtime.read().wall - row.eventMilliseconds)
         mirror?.noteConfirmed(row, madeAt: now - age, now: now) { [version] in
             let record = MQTTRecord(row.headers)
             let properties = OutputBuffer(capacity: 16)
