@@ -36,7 +36,7 @@ final class RuleStage {
         self.context = context
         self.ignoresSystemTopics = ignoresSystemTopics
         pending = PendingRows(store: rowStore, shard: shard)
-        sets = ShardRules(ignoresSystemTopics: ignoresSystemTopics, pending: pending)
+        sets = ShardRules(ignoresSystemTopics: ignoresSystemTopics, pending: pending, shard: shard)
         let writer = RowWriter(pending: pending, tracer: tracer, context: context)
         let failures = RuleFailures(writer: writer, pending: pending, shard: shard)
         republisher = Republisher(

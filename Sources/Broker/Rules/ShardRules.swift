@@ -17,6 +17,7 @@ final class ShardRules {
 
     private let ignoresSystemTopics: Bool
     private let pending: PendingRows
+    private let shard: ShardContext
     private var runners: [ObjectIdentifier: RuleRunner] = [:]
     /// This shard's end of each sink that its rules use.
     private var appenders: [ObjectIdentifier: SinkAppender] = [:]
@@ -26,9 +27,10 @@ final class ShardRules {
     /// The sinks with `on_full: block`.
     private var blockingSinks: [SinkHandle] = []
 
-    init(ignoresSystemTopics: Bool, pending: PendingRows) {
+    init(ignoresSystemTopics: Bool, pending: PendingRows, shard: ShardContext) {
         self.ignoresSystemTopics = ignoresSystemTopics
         self.pending = pending
+        self.shard = shard
     }
 
     /// The runners of unchanged rules stay, with their counters and their sinks' buffers.
@@ -91,7 +93,7 @@ final class ShardRules {
 
     func appender(of sink: SinkHandle) -> SinkAppender {
         if let known = appenders[ObjectIdentifier(sink)] { return known }
-        let made = sink.makeAppender()
+        let made = sink.makeAppender(shard: shard.index, of: shard.shardCount)
         appenders[ObjectIdentifier(sink)] = made
         // A route may show a new rule before the shard has installed it.
         if made.isStored { pending.expectStoredRows() }

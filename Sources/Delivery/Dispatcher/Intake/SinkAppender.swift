@@ -49,13 +49,16 @@ package final class SinkAppender {
         $0.uses.index(of: UseKey(ruleID: RowInjector.recordsRuleID, place: RowInjector.place))
     }
 
-    init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
+    init(
+        _ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime,
+        nanoseconds: NanosecondCounter = NanosecondCounter()
+    ) {
         self.inbox = inbox
         self.queue = queue
         isStored = version.settings.isStored
         requiresReplication = version.settings.requiresReplication
         blocks = version.settings.onFull == .block
-        encoder = RowEncoder(version.format)
+        encoder = RowEncoder(version.format, nanoseconds: nanoseconds)
         sinkID = version.definition.id
         archiveKey = version.definition.archiveKey
         takesPackedRows = version.definition.takesPackedRows

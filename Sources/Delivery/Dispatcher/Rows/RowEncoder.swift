@@ -17,7 +17,7 @@ final class RowEncoder {
     let format: RowFormat
     private let renderer: any RowRenderer
     private let nanosecondRenderer: (any NanosecondRenderer)?
-    private var nanoseconds = NanosecondCounter()
+    private var nanoseconds: NanosecondCounter
     private let storage: RowStorage
     private let order: DeliveryOrder
     private let showsAttempt: Bool
@@ -26,8 +26,9 @@ final class RowEncoder {
     /// For rows that are rendered again.
     private lazy var arena = Arena()
 
-    init(_ format: RowFormat) {
+    init(_ format: RowFormat, nanoseconds: NanosecondCounter = NanosecondCounter()) {
         self.format = format
+        self.nanoseconds = nanoseconds
         renderer = format.renderer
         nanosecondRenderer = renderer as? any NanosecondRenderer
         storage = format.storage

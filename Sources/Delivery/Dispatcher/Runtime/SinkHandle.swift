@@ -75,7 +75,10 @@ package final class SinkHandle: Sendable {
     package func counters(of use: RuleUse) -> SinkCounters { inbox.withBuffer { $0.uses[use.index] } }
 
     /// One for each shard.
-    package func makeAppender() -> SinkAppender { SinkAppender(version, inbox, queue, runtime: control.runtime) }
+    package func makeAppender(shard: Int = 0, of shards: Int = 1) -> SinkAppender {
+        SinkAppender(
+            version, inbox, queue, runtime: control.runtime, nanoseconds: NanosecondCounter(shard: shard, of: shards))
+    }
 
     /// Whether ``isCongested`` can be true.
     package var canCongest: Bool { blocks || mayReplicate }
