@@ -47,7 +47,9 @@ def test_MQTT_3_3_1_3_dup_is_not_propagated(mq, qos):
 @pytest.mark.parametrize("qos", [0, 1, 2])
 def test_MQTT_3_3_1_5_retained_message_is_stored_with_its_qos(mq, qos):
     t = mq.topic()
-    mq.client().publish(t, b"keep", qos, retain=True)
+    p = mq.client()
+    p.publish(t, b"keep", qos, retain=True)
+    p.ping()
     s = mq.client()
     s.subscribe(t, 2)
     m = s.recv()
