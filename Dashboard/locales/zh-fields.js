@@ -139,6 +139,7 @@ export default {
   "key: The key template; empty means no key.": ["消息键", "键的模板；留空表示没有键。"],
   "keyfile: PEM: its private key.": ["私钥文件", "PEM 格式的客户端私钥。"],
   "max: The maximum retry delay.": ["最大间隔", "重试间隔的上限。"],
+  "max_age: A subscription begins no further back.": ["最长回溯时长", "订阅最多从这么久之前开始。"],
   "max_age: Files whose last row is older are deleted.": ["保留时长", "最后一条记录早于此时长的文件会被删除。"],
   "max_age: Files whose last write is older are deleted.": ["保留时长", "最后一次写入早于此时长的文件会被删除。"],
   "max_age: Older rows expire; defaults to 24h, or infinity for a file sink.":
@@ -176,6 +177,8 @@ export default {
     ["报文大小上限", "远端 Broker 的限制。更大的消息不会发送，而是成为死信。"],
   "max_queue_bytes: The maximum size of the inputs queued for the rule's state.":
     ["队列大小上限", "排队等待进入规则状态的输入的大小上限。"],
+  "max_readers: Maximum number of subscriptions that read it on one node.":
+    ["订阅数上限", "每个节点上读取此消息流的订阅数上限。"],
   "max_retry_after: The maximum delay that Retry-After may set.":
     ["Retry-After 上限", "Retry-After 可以设置的最长间隔。"],
   "max_values: The maximum number of one key's values in a sliding window, a distinct count, a percentile or collect.":
@@ -343,6 +346,8 @@ export default {
     ["SQL", "规则的语句；写成字面块时，错误的列号才准确。"],
   "ssl: TLS settings for the server.": ["TLS", "连接服务器的 TLS 设置。"],
   "state: The scope and the limits of the rule's state.": ["状态", "规则状态的范围和上限。"],
+  "stream: Lets clients subscribe to its messages, as `$stream/<name>/<filter>`.":
+    ["消息流", "允许客户端通过 `$stream/<name>/<filter>` 订阅其中的消息。"],
   "strict: Refuses a row that the server would change to fit. Otherwise the server's sql_mode applies.":
     ["严格模式", "拒绝那些需要服务器改动取值才能写入的记录。关闭后按服务器的 sql_mode 处理。"],
   "success_status: Statuses that count as delivered.": ["成功状态码", "视为投递成功的状态码。"],

@@ -25,7 +25,22 @@ public enum Base64 {
 
     /// The alphabet with `-` and `_`, without padding. [RFC 7515 §2]
     package static func encodeURL(_ bytes: [UInt8]) -> String {
-        encode(bytes).replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+        let output = OutputBuffer()
+        bytes.withUnsafeBytes { appendURL($0, to: output) }
+        return output.description
+    }
+
+    /// The same without an allocation.
+    package static func appendURL(_ bytes: Bytes, to output: OutputBuffer) {
+        let start = output.count
+        append(bytes, to: output)
+        output.truncate(to: start + (bytes.count * 4 + 2) / 3)
+        let text = UnsafeMutableRawBufferPointer(mutating: Bytes(rebasing: output.bytes[start...]))
+        for index in text.indices {
+            let digit = text[index]
+            text[index] =
+                digit == UInt8(ascii: "+") ? UInt8(ascii: "-") : digit == UInt8(ascii: "/") ? UInt8(ascii: "_") : digit
+        }
     }
 
     /// Requires padding, and skips white space.

@@ -1,4 +1,4 @@
-import Archive
+package import Archive
 import Buffers
 import ConfigSchema
 import Dispatcher
@@ -47,12 +47,20 @@ struct ArchiveSinkType: SinkType {
             hotReload: true,
             doc: "Fields removed before a row is stored. A list applies to both payload fields and user properties."
         ).with(.plain)
+        static let streamAge = Field("max_age", .duration, doc: "A subscription begins no further back.")
+        static let defaultReaders = 10_000
+        static let maxReaders = Field(
+            "max_readers", .int(1...1_000_000), default: defaultReaders,
+            doc: "Maximum number of subscriptions that read it on one node.")
+        static let stream = Field(
+            "stream", .either(.object(FieldSet("stream", [streamAge, maxReaders])), whenKind: .mapping, or: .bool),
+            hotReload: true, doc: "Lets clients subscribe to its messages, as `$stream/<name>/<filter>`."
+        ).with(.plain)
         static let all = FieldSet(
             "actions.archive",
             [
-                folder, DeliveryFields.enable, retention, rotate, copies, upload, redact, DeliveryFields.description,
-                DeliveryFields.tags,
-                DeliveryFields.memoryBuffer, DeliveryFields.batch,
+                folder, DeliveryFields.enable, retention, rotate, copies, upload, redact, stream,
+                DeliveryFields.description, DeliveryFields.tags, DeliveryFields.memoryBuffer, DeliveryFields.batch,
             ])
     }
 
@@ -131,6 +139,18 @@ struct ArchiveSinkType: SinkType {
 }
 
 extension ArchiveSink {
+    /// Nil unless the action lets clients subscribe. Its topics are left empty.
+    package static func stream(of action: SinkConfiguration) -> StreamDefinition? {
+        typealias Fields = ArchiveSinkType.Fields
+        let name = action.values[Fields.folder] ?? action.name
+        return switch action.values[Fields.stream] {
+        case .first(let limits):
+            StreamDefinition(name: name, maxAge: limits[Fields.streamAge], maxReaders: limits[Fields.maxReaders])
+        case .second(true): StreamDefinition(name: name, maxAge: nil, maxReaders: Fields.defaultReaders)
+        case .second(false), nil: nil
+        }
+    }
+
     /// Nil unless the action sets `copies` that survive fewer lost cores than the quorum of so many voters.
     package static func warning(aboutCopiesOf action: SinkConfiguration, voters: Int) -> String? {
         let archive = action.values[ArchiveSinkType.Fields.folder] ?? action.name

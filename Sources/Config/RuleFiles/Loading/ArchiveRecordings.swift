@@ -21,6 +21,19 @@ extension RuleSetDefinition {
             return (recording, actions.map(\.id))
         }
     }
+
+    /// The enabled archives that let clients subscribe, by name.
+    package var streams: [StreamDefinition] {
+        let archives = actions.filter { $0.type == ArchiveSink.typeName && $0.isEnabled }
+        let streams = archives.compactMap { ArchiveSink.stream(of: $0.configuration) }
+        guard !streams.isEmpty else { return [] }
+        return archiveRecordings.compactMap { recording, _ in
+            guard recording.state == .recording, var stream = streams.first(where: { $0.name == recording.archive })
+            else { return nil }
+            stream.topics = recording.events.filter { $0.event == RecordedEvent.publish }.flatMap { $0.topics ?? ["#"] }
+            return stream
+        }.sorted { $0.name < $1.name }
+    }
 }
 
 extension RuleDefinition {

@@ -285,6 +285,9 @@ package struct RuleFileLoader {
                 }
             }
         }
+        if type.name == ArchiveSink.typeName, let stream = node["stream"], let olderNode = options.olderNode {
+            context.report(olderNode.problem("a stream", at: stream))
+        }
         let values = type.actionFields.read(node, &context)
         let reference = type.connectorReference(in: node)
         let connector = reference.flatMap { self.connector($0, connectors, &context) }

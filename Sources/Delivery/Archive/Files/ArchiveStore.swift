@@ -17,6 +17,7 @@ package final class ArchiveStore: Sendable {
     package let copies: FileCatalog
     package let indexes = IndexCache()
     private let knownOrigins = Mutex<Origins?>(nil)
+    private let ends = Mutex<[String: RowMark]>([:])
 
     package init(dataDirectory: String) {
         own = FileCatalog(root: dataDirectory + "/archive")
@@ -34,6 +35,11 @@ package final class ArchiveStore: Sendable {
         get { knownOrigins.withLock { $0 } }
         set { knownOrigins.withLock { $0 = newValue } }
     }
+
+    /// Follows the last row that this node has committed to the archive; nil until its writer has been opened.
+    package func end(of archive: String) -> RowMark? { ends.withLock { $0[archive] } }
+
+    func setEnd(_ end: RowMark, of archive: String) { ends.withLock { $0[archive] = end } }
 
     package func directory(of archive: String) -> String { "\(own.root)/\(ArchiveFileName.encoded(archive))" }
 

@@ -69,7 +69,7 @@ package struct FileEntry: Sendable, Hashable, Codable {
     package var version: Int { form != .finished ? length : isDamaged ? .max - 1 : .max }
 
     /// No row of it is outside.
-    var bounds: (earliest: Int64, latest: Int64) {
+    package var bounds: (earliest: Int64, latest: Int64) {
         rows != nil ? (earliest, latest) : (name.dayStart, name.dayStart + ArchiveFileName.day - 1)
     }
 

@@ -42,6 +42,7 @@ final class RemoteObject: ByteSource {
 
     /// - Parameter frames: those that will probably be read, in the file's order.
     func expect(_ frames: [Frame]) {
+        joined = []
         for frame in frames {
             if let last = joined.last, last.upperBound == frame.offset, last.count + frame.size <= Self.maxJoinedBytes {
                 joined[joined.count - 1] = last.lowerBound..<frame.offset + frame.size

@@ -1,8 +1,8 @@
 /// Collects what the nodes know of their archives' coverage, of retention and of missing files, for one search. It does no
 /// I/O, except for a folder without a node. Times are milliseconds since 1970. [ADR-0052]
-package struct SearchCoverage {
+package struct SearchCoverage: Sendable {
     /// What a search has made of an archive's bucket.
-    package enum Bucket {
+    package enum Bucket: Sendable {
         /// Files may have gone to another target before.
         case listed(UploadTarget)
         /// The answer reports that as damage.

@@ -11,22 +11,22 @@ package struct ArchiveRow {
 
     /// Without the line feed.
     let line: Bytes
-    let timestamp: Int64
-    let id: Bytes
+    package let timestamp: Int64
+    package let id: Bytes
     let event: Bytes
-    let clientID: Bytes
+    package let clientID: Bytes
     let username: Bytes
     let peerHost: Bytes
-    let topic: Bytes
+    package let topic: Bytes
     let qos: Int
     let isRetained: Bool
     let payload: Bytes
     let payloadEncoding: Bytes
     let reason: Bytes
-    let detail: Bytes
+    package let detail: Bytes
 
     /// Nil unless the line is laid out exactly as ``PackedRow`` writes it.
-    init?(_ line: Bytes) {
+    package init?(_ line: Bytes) {
         var scanner = LineScanner(line)
         self.line = line
         timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
@@ -66,8 +66,16 @@ package struct ArchiveRow {
 
     /// Nil if its Base64 is damaged.
     package var originalPayload: [UInt8]? {
-        if payloadEncoding.equals("base64") { return Base64.decode(payload) }
-        return OutputBuffer.encode { JSONEscapes.appendUnescaped(payload, to: $0) }
+        let output = OutputBuffer()
+        defer { withExtendedLifetime(output) {} }
+        return appendOriginalPayload(to: output) ? Array(output.bytes) : nil
+    }
+
+    /// - Returns: false if its Base64 is damaged.
+    package func appendOriginalPayload(to output: OutputBuffer) -> Bool {
+        if payloadEncoding.equals("base64") { return Base64.appendDecoded(payload, to: output) }
+        JSONEscapes.appendUnescaped(payload, to: output)
+        return true
     }
 
     /// The detail of any other row may have content: a message's properties, or a rule's own columns.

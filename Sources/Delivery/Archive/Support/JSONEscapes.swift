@@ -1,10 +1,10 @@
-import Buffers
+package import Buffers
 
 /// Reads the escape sequences of JSON strings in any text. What is not a valid sequence stays as it is.
-enum JSONEscapes {
+package enum JSONEscapes {
     private static let backslash = UInt8(ascii: "\\")
 
-    static func appendUnescaped(_ text: Bytes, to output: OutputBuffer) {
+    package static func appendUnescaped(_ text: Bytes, to output: OutputBuffer) {
         output.reserve(text.count)
         output.advance(unescape(text, into: output.writePointer.assumingMemoryBound(to: UInt8.self)))
     }

@@ -43,7 +43,7 @@ package final class ArchiveWriter {
     private static let day = ArchiveFileName.day
     private static let hour: Int64 = 3_600_000
 
-    private let root: String
+    private let store: ArchiveStore
     private let archive: String
     private let series: ArchiveSeries
     private let node: String
@@ -55,6 +55,8 @@ package final class ArchiveWriter {
     /// By producer, the last row that was committed when the writer was opened.
     private let recovered: [UInt64: UInt64]
     private var current: Current?
+    /// Follows the last committed row.
+    private var end = RowMark.beginning
 
     /// Recovers from a crash.
     /// - Parameter onSealed: gets each open file that is complete, also those of an earlier run.
@@ -62,7 +64,7 @@ package final class ArchiveWriter {
         _ series: ArchiveSeries, of archive: String, in store: ArchiveStore, node: String, limits: Limits,
         onSealed: @escaping (SealedFile) -> Void
     ) throws(ArchiveError) {
-        root = store.own.root
+        self.store = store
         self.archive = archive
         self.series = series
         self.node = node
@@ -90,6 +92,8 @@ package final class ArchiveWriter {
             try handle.sync()
         }
         checkpoint.fileNumber = max(checkpoint.fileNumber, files.map(\.name.number).max() ?? 0)
+        let start = files.first { $0.name.number == checkpoint.fileNumber }?.name.start ?? WallClock.microseconds / 1000
+        advance(to: RowMark(start: start, number: checkpoint.fileNumber, row: RowMark.endOfFile))
         for file in files where file.form == .open { onSealed(SealedFile(file: file)) }
     }
 
@@ -129,8 +133,14 @@ package final class ArchiveWriter {
         if current.encoder.isWorthKeeping, (try? current.encoder.appendEnd()) != nil {
             sealed.end = (checkpoint.fileSize, Array(current.encoder.output.bytes))
         }
+        advance(to: end.at(row: RowMark.endOfFile))
         onSealed(sealed)
         return true
+    }
+
+    private func advance(to mark: RowMark) {
+        end = mark
+        if series == .rows { store.setEnd(mark, of: archive) }
     }
 
     private func isFull(_ file: Current) -> Bool {
@@ -148,6 +158,7 @@ package final class ArchiveWriter {
         let length = encoder.length
         var next = checkpoint
         var count = 0
+        var lines = 0
         do throws(ArchiveError) {
             for row in rows {
                 guard count == 0 || row.milliseconds / Self.day == file.day && !isFull(file) && !isCommitted(row) else {
@@ -155,8 +166,10 @@ package final class ArchiveWriter {
                 }
                 if row.isPacked, let packed = PackedRow.unpack(row.content)?.row {
                     try encoder.add(packed)
+                    lines += 1
                 } else {
                     try encoder.add(lines: row.content)
+                    ArchiveRow.forEachLine(in: row.content) { _ in lines += 1 }
                 }
                 next.note(row.id)
                 count += 1
@@ -173,6 +186,7 @@ package final class ArchiveWriter {
         }
         checkpoint = next
         encoder.output.removeAll()
+        advance(to: end.at(row: end.row + lines))
         return count
     }
 
@@ -182,7 +196,7 @@ package final class ArchiveWriter {
         var next = checkpoint
         (next.fileNumber, next.fileSize) = (checkpoint.fileNumber + 1, 0)
         let name = ArchiveFileName(new: next.fileNumber, archive: archive, series: series, node: node, at: milliseconds)
-        let file = ArchiveFile(name, .open, root: root)
+        let file = ArchiveFile(name, .open, root: store.own.root)
         try Folder.make(file.folder)
         let handle = try FileHandle(file.path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
         try FileHandle(file.folder).sync()
@@ -192,6 +206,7 @@ package final class ArchiveWriter {
             file: file, handle: handle, encoder: encoder, day: milliseconds / Self.day,
             dueAt: (now / Self.hour + 1) * Self.hour)
         current = started
+        advance(to: RowMark(name, row: 0))
         return started
     }
 }

@@ -23,6 +23,10 @@ package struct SinkStatus: Sendable {
     package internal(set) var limiter: QueueHealth.Limiter?
     /// Of the oldest row on this node.
     package internal(set) var oldestAge: Duration?
+    /// The trace records that an archive has written, which ``counters`` leaves out.
+    var writtenRecords = 0
+    /// Rows and trace records.
+    package var receivedFrames: Int { counters.received + writtenRecords }
     /// The time until the next retry or probe; nil if none is scheduled.
     package internal(set) var nextAttempt: Duration?
     /// Holds no secret and no payload.

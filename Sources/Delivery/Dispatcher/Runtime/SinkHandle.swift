@@ -190,6 +190,7 @@ package final class SinkHandle: Sendable {
             // They count while they are queued, but not as archived rows.
             let written = status.rules.remove(at: index).counters.success
             status.counters.ignoreDelivered(written)
+            status.writtenRecords = written
         }
         let orders = control.orders
         let report = control.report
