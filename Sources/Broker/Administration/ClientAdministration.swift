@@ -38,9 +38,11 @@ package struct ClientAdministration: Sendable {
         try withSessions(of: [clientID]) { _, session in session.access }.first ?? nil
     }
 
-    /// What authorization is asked about: the topic without `$delayed/…`, or the filter without `$share/…` and `$exclusive`.
+    /// What authorization is asked about: the topic without `$delayed/…`, or the filter without its prefix.
     package func authorizedTopic(_ topic: String, for action: AccessAction) throws(ShardTimeout) -> String {
-        guard action == .publish, let shard = node.shards.first else { return Subscription.topicFilter(of: topic) }
+        guard action == .publish, let shard = node.shards.first else {
+            return StreamFilter(topic)?.filter ?? Subscription.topicFilter(of: topic)
+        }
         return try ShardCall(
             on: shard,
             returning: { shard in withBytes(topic) { String(decoding: shard.topics.authorizedTopic($0), as: UTF8.self) }
@@ -100,10 +102,11 @@ package struct ClientAdministration: Sendable {
         let options = DeliveryOptions(
             qos: min(UInt8(clamping: wanted.qos), shard.context.settings.maxQoS), noLocal: wanted.noLocal,
             retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
-        let subscription = Subscription(
-            session: session, filter: filter, options: options, claim: Subscription.noClaim)
-        return shard.handlers.subscriptions.add(subscription)
-            ? nil : "the subscription cannot be stored"
+        do throws(StreamRefusal) {
+            return try shard.handlers.subscriptions.add(
+                filter, options: options, claim: Subscription.noClaim, to: session)
+                ? nil : "the subscription cannot be stored"
+        } catch { return error.description }
     }
 
     /// Runs `body` for each session on the shard that owns it, following sessions that are moving between shards.

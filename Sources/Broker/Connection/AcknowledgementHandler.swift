@@ -39,8 +39,12 @@ final class AcknowledgementHandler {
             guard let entry = session.inflight.finish(ack.packetIdentifier, phase: .published, qos: 1) else {
                 return handleUnmatchedPuback(ack, session, writer)
             }
-            if session.isPersistent { recorder?.acknowledged(position: entry.position, of: session) }
-            countAcknowledged(entry, ack, session)
+            if entry.position == InflightEntry.streamed {
+                delivery.streams.acknowledged(ack.packetIdentifier, of: session)
+            } else {
+                if session.isPersistent { recorder?.acknowledged(position: entry.position, of: session) }
+                countAcknowledged(entry, ack, session)
+            }
             delivery.sendQueued(of: session)
         case .pubrec: return handlePubrec(ack, session, writer)
         case .pubrel: handlePubrel(ack, session, writer)

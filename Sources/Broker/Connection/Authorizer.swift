@@ -207,18 +207,17 @@ final class Authorizer {
         }
     }
 
-    /// - Parameter isValid: whether a filter is worth authorizing.
+    /// - Parameter claim: the topics that a filter needs the right for; nil for a filter that is refused anyway.
     /// - Returns: the refused subscriptions by their index in the packet; nil if the packet has to wait for answers.
     func deniedSubscriptions(
-        _ packet: SubscribePacket, session: Session, connection: Connection, isValid: (String) -> Bool
+        _ packet: SubscribePacket, session: Session, connection: Connection, claim: (String) -> String?
     ) throws(ProtocolViolation) -> [Int: ReasonCode]? {
         guard rules.watchesAccess else { return [:] }
         var denied: [Int: ReasonCode] = [:]
         var found: [(index: Int, filter: String, qos: UInt8, decision: AccessDecision)] = []
         var decisions: Decisions? { connection.authorization.decisions }
-        for (index, entry) in packet.subscriptions.enumerated() where isValid(entry.filter) {
-            // `$share/group/secret/#` is authorized as `secret/#`.
-            let filter = Subscription.topicFilter(of: entry.filter)
+        for (index, entry) in packet.subscriptions.enumerated() {
+            guard let filter = claim(entry.filter) else { continue }
             withBytes(filter) { bytes in
                 let request = AccessRequest(.subscribe, topic: bytes, qos: entry.options.qos.rawValue)
                 switch find(request, hash: topicHash(bytes), for: connection) {

@@ -13,6 +13,7 @@ final class SubscriptionHandler {
     private let sessions: SessionTable
     private let delivery: Delivery
     private let topics: SpecialTopics
+    private let streams: StreamResolver
     private let authorizer: Authorizer
     private let review: AccessReview
     private let ruleEvents: ClientRuleEvents
@@ -23,7 +24,8 @@ final class SubscriptionHandler {
 
     init(
         router: Router, access: AccessControl?, sessions: SessionTable, delivery: Delivery, topics: SpecialTopics,
-        authorizer: Authorizer, review: AccessReview, ruleEvents: ClientRuleEvents, systemEvents: ClientSystemEvents,
+        streams: StreamResolver, authorizer: Authorizer, review: AccessReview, ruleEvents: ClientRuleEvents,
+        systemEvents: ClientSystemEvents,
         scheduler: TaskScheduler, records: (any SessionRecording)?, commits: (any CommitOrdering)?,
         context: ShardContext
     ) {
@@ -33,6 +35,7 @@ final class SubscriptionHandler {
         self.sessions = sessions
         self.delivery = delivery
         self.topics = topics
+        self.streams = streams
         self.authorizer = authorizer
         self.review = review
         self.ruleEvents = ruleEvents
@@ -48,27 +51,35 @@ final class SubscriptionHandler {
     /// [MQTT-3.8.4-2] [MQTT-3.8.4-5] [MQTT-3.8.4-6] [MQTT-3.8.4-7] [MQTT-3.9.3-1] [MQTT-2.2.1-6] [MQTT3-2.3.1-7]
     /// [MQTT3-3.8.4-1] [MQTT3-3.8.4-2] [MQTT3-3.8.4-4] [MQTT3-3.8.4-5] [MQTT3-3.9.3-1]
     ///
-    /// SUBACK has no Reason String or User Property. [MQTT-3.9.2-1] [MQTT-3.9.2-2]
+    /// SUBACK has no User Property, and a Reason String only if it fits. [MQTT-3.9.2-1] [MQTT-3.9.2-2]
     func handleSubscribe(_ packet: SubscribePacket, from connection: Connection) throws(ProtocolViolation) {
         guard let session = connection.session else { return }
+        // A stream's topics can change with the rules, so each filter is subscribed with the claim that was authorized.
+        var claims: [ByteString: String] = [:]
+        for entry in packet.subscriptions where StreamFilter(entry.filter) != nil {
+            claims[ByteString(entry.filter)] = topicFilter(of: entry.filter, in: session)
+        }
+        let claimed = { [claims] (filter: String) in claims[ByteString(filter)] ?? Subscription.topicFilter(of: filter)
+        }
         let denied = try authorizer.deniedSubscriptions(packet, session: session, connection: connection) {
-            refusal(of: $0, in: session) == nil
+            refusal(of: $0, in: session) == nil ? claimed($0) : nil
         }
         guard let denied else { return }
         claim(exclusiveFilters(packet, denied, session), connection, session) { [self] in
-            subscribe(packet, denied, connection, session)
+            subscribe(packet, denied, claimed, connection, session)
         }
     }
 
     private func subscribe(
-        _ packet: SubscribePacket, _ denied: [Int: ReasonCode], _ connection: Connection, _ session: Session
+        _ packet: SubscribePacket, _ denied: [Int: ReasonCode], _ claimed: (String) -> String, _ connection: Connection,
+        _ session: Session
     ) {
         let (isV5, isBridge) = (connection.isV5, connection.terms.isBridge)
         var added: [(Subscription, isNew: Bool)] = []
+        var explanation: String?
         var reasons = packet.subscriptions.enumerated().map { index, entry -> ReasonCode in
             if let refusal = refusal(of: entry.filter, in: session) ?? denied[index] { return refusal }
-            guard let filter = topics.resolve(filter: entry.filter, publisher: session.publisher),
-                SharedFilter.hasValidGroup(filter),
+            guard let filter = resolved(entry.filter, for: session), SharedFilter.hasValidGroup(filter),
                 withBytes(Subscription.topicFilter(of: filter), TopicSyntax.isFilter)
             else { return .topicFilterInvalid }
             // A bridge retains what this broker retains, and does not get its own messages back.
@@ -79,18 +90,56 @@ final class SubscriptionHandler {
                 retainAsPublished: entry.options.retainAsPublished || isBridge,
                 retainHandling: entry.options.retainHandling.rawValue,
                 subscriptionIdentifier: packet.properties.subscriptionIdentifiers.first ?? 0)
-            let subscription = Subscription(
-                session: session, filter: filter, options: options, claim: Subscription.topicFilter(of: entry.filter))
-            guard router.exclusive.allows(subscription), save(subscription) else { return .quotaExceeded }
-            added.append((subscription, install(subscription, properties: packet.properties)))
-            return ReasonCode.granted(options.qos)
+            do throws(StreamRefusal) {
+                let claim = claimed(entry.filter)
+                let subscription = Subscription(
+                    session: session, filter: filter, options: options, claim: claim,
+                    stream: try streams.resolve(
+                        entry.filter, topicFilter: claim, properties: packet.properties, in: session))
+                guard router.exclusive.allows(subscription), save(subscription) else { return .quotaExceeded }
+                added.append((subscription, try install(subscription, properties: packet.properties)))
+                return ReasonCode.granted(subscription.options.qos)
+            } catch {
+                log(error, of: entry.filter, session)
+                explanation = explanation ?? error.description
+                return error.reasonCode
+            }
         }
         if !isV5 { reasons = reasons.map { $0.isError ? .unspecifiedError : $0 } }
         if reasons.count(where: \.isError) > denied.count { context.counters.failed(.subscribe) }
         if session.isPersistent, !added.isEmpty { commits?.hold(connection.writer) }
-        let suback = SubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons)
-        connection.writer.writeWithinLimit(.suback) { suback.encode(to: $0, version: connection.version) }
+        send(SubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons), explanation, to: connection)
         sendRetained(for: added)
+    }
+
+    /// [MQTT-3.1.2-29]
+    private func send(_ suback: SubackPacket, _ explanation: String?, to connection: Connection) {
+        let writer = connection.writer
+        if let explanation, writer.limits.takesReasonStrings {
+            var explained = suback
+            explained.properties.reasonString = explanation
+            if writer.writeWithinLimit(.suback, { explained.encode(to: $0, version: connection.version) }) { return }
+        }
+        writer.writeWithinLimit(.suback) { suback.encode(to: $0, version: connection.version) }
+    }
+
+    /// An MQTT 3 client learns no reason.
+    private func log(_ refusal: StreamRefusal, of filter: String, _ session: Session) {
+        context.lines.warning(
+            "A subscription to a stream was refused.",
+            metadata: [
+                "client.id": "\(session.clientID.bounded)", "mqtt.filter": "\(filter.bounded)", "error": "\(refusal)",
+            ])
+    }
+
+    /// The topics that a filter asks for: `secret/#` for `$share/group/secret/#` and for `$stream/flow/secret/#`.
+    private func topicFilter(of filter: String, in session: Session) -> String {
+        StreamFilter(filter).map { streams.topicFilter(of: $0, in: session) } ?? Subscription.topicFilter(of: filter)
+    }
+
+    /// The filter after `rewrite` and with the mountpoint. A stream's gets both whenever it is opened.
+    private func resolved(_ filter: String, for session: Session) -> String? {
+        StreamFilter(filter) != nil ? filter : topics.resolve(filter: filter, publisher: session.publisher)
     }
 
     /// Call it once the subscriptions are routed, so that a message that is retained after the look-up is delivered live.
@@ -106,7 +155,10 @@ final class SubscriptionHandler {
         guard SharedFilter.hasValidGroup(filter) else { return .topicFilterInvalid }
         if SharedFilter(filter) != nil, !settings.sharedSubscription { return .sharedSubscriptionsNotSupported }
         if ExclusiveFilter.inner(filter) != nil, !settings.topics.exclusiveSubscription { return .topicFilterInvalid }
-        return withBytes(Subscription.topicFilter(of: filter)) { bytes in
+        let wanted = topicFilter(of: filter, in: session)
+        // A stream cannot be shared or exclusive.
+        guard StreamFilter(wanted) == nil else { return .topicFilterInvalid }
+        return withBytes(wanted) { bytes in
             // [MQTT3-3.8.3-2]
             guard TopicSyntax.isFilter(bytes), TopicSyntax.levels(bytes) <= settings.maxTopicLevels else {
                 return .topicFilterInvalid
@@ -125,14 +177,24 @@ final class SubscriptionHandler {
 
     /// - Returns: the filter with the client's mountpoint; nil if that is not a valid filter.
     func mounted(_ filter: String, for session: Session) -> String? {
-        topics.mount(filter: filter, publisher: session.publisher)
+        StreamFilter(filter) != nil ? filter : topics.mount(filter: filter, publisher: session.publisher)
     }
 
     /// Adds a subscription that the client did not ask for, and sends its retained messages.
-    /// - Returns: false if it cannot be stored.
-    func add(_ subscription: Subscription) -> Bool {
+    /// - Parameters:
+    ///   - filter: see ``mounted(_:for:)``.
+    ///   - claim: nil for an automatic subscription.
+    /// - Returns: false if it cannot be stored. One whose exclusive filter another client has is skipped.
+    func add(_ filter: String, options: DeliveryOptions, claim: String?, to session: Session) throws(StreamRefusal)
+        -> Bool
+    {
+        let subscription = Subscription(
+            session: session, filter: filter, options: options, claim: claim, isAutomatic: claim == nil,
+            stream: try streams.resolve(
+                filter, topicFilter: topicFilter(of: filter, in: session), properties: Properties(), in: session))
+        guard router.exclusive.allows(subscription) else { return true }
         guard save(subscription) else { return false }
-        sendRetained(for: [(subscription, install(subscription, properties: Properties()))])
+        sendRetained(for: [(subscription, try install(subscription, properties: Properties()))])
         return true
     }
 
@@ -143,12 +205,14 @@ final class SubscriptionHandler {
     /// Routes a subscription, in place of one with the same filter. [MQTT-3.8.4-3] [MQTT3-3.8.4-3] [MQTT-3.8.4-4]
     /// The client's output, which has the SUBACK or the CONNACK, waits until the other nodes have the route.
     /// - Returns: whether there was none.
-    private func install(_ subscription: Subscription, properties: Properties) -> Bool {
+    private func install(_ subscription: Subscription, properties: Properties) throws(StreamRefusal) -> Bool {
         let session = subscription.session
+        try delivery.streams.start(subscription)
         let previous = session.add(subscription)
         // Added first, so that no message falls between the two.
         if let addition = router.add(subscription) { session.writer?.hold(untilRouted: addition) }
         if let previous { router.remove(previous) }
+        if subscription.stream != nil { replace(previous, withStream: subscription) }
         warnIfUnsupported(subscription.claim ?? subscription.filter, of: session)
         context.counters.subscribes.add(1)
         ruleEvents.sessionSubscribed(session, subscription: subscription, properties: properties)
@@ -156,13 +220,22 @@ final class SubscriptionHandler {
         return previous == nil
     }
 
-    /// EMQX 6 serves its message queues and streams under these prefixes.
+    private func replace(_ previous: Subscription?, withStream subscription: Subscription) {
+        let session = subscription.session
+        if let stream = previous?.stream, stream !== subscription.stream { delivery.streams.stop(stream, of: session) }
+        for earlier in streams.subscriptions(replacedBy: subscription) {
+            _ = unsubscribe(earlier.filter, of: session, properties: Properties())
+        }
+        // Earlier versions have stored such a filter as an ordinary one.
+        if let previous, previous.stream == nil { records?.forget(previous, of: session) }
+        if session.isPersistent { records?.save(session) }
+    }
+
+    /// EMQX 6 serves its message queues under this prefix.
     private func warnIfUnsupported(_ filter: String, of session: Session) {
-        guard filter.utf8.first == UInt8(ascii: "$"),
-            ["$q/", "$s/", "$stream/"].contains(where: { filter.utf8.starts(with: $0.utf8) })
-        else { return }
+        guard filter.utf8.starts(with: "$q/".utf8) else { return }
         context.lines.warning(
-            "A client subscribed to an EMQX queue or stream, which Sluice does not support; the filter is taken literally. Use a shared subscription with a persistent session.",
+            "A client subscribed to an EMQX queue, which Sluice does not support; the filter is taken literally. Use a shared subscription with a persistent session.",
             metadata: ["client.id": "\(session.clientID.bounded)", "mqtt.filter": "\(filter.bounded)"])
     }
 
@@ -176,7 +249,8 @@ final class SubscriptionHandler {
     func handleUnsubscribe(_ packet: UnsubscribePacket, from connection: Connection) {
         guard let session = connection.session else { return }
         let reasons: [ReasonCode] = packet.filters.map { filter in
-            let filter = topics.resolve(filter: filter, publisher: session.publisher) ?? filter
+            let isStream = session.subscriptions[ByteString(filter)]?.stream != nil
+            let filter = isStream ? filter : topics.resolve(filter: filter, publisher: session.publisher) ?? filter
             return unsubscribe(filter, of: session, properties: packet.properties)
                 ? .success : .noSubscriptionExisted
         }
@@ -273,8 +347,12 @@ final class SubscriptionHandler {
         let options = DeliveryOptions(
             qos: min(entry.qos, context.settings.maxQoS), noLocal: entry.noLocal,
             retainAsPublished: entry.retainAsPublished, retainHandling: entry.retainHandling)
-        let subscription = Subscription(session: session, filter: filter, options: options, isAutomatic: true)
-        guard router.exclusive.allows(subscription), !add(subscription) else { return nil }
+        do throws(StreamRefusal) {
+            if try add(filter, options: options, claim: nil, to: session) { return nil }
+        } catch {
+            log(error, of: filter, session)
+            return nil
+        }
         return "An automatic subscription was skipped: it cannot be stored."
     }
 

@@ -6,13 +6,14 @@ final class Delivery {
     private let context: ShardContext
     private let rules: RuleEvents
     let drops: DropReporter
+    let streams: StreamSender
     private let moves: MovingSessions
     private let retained: RetainedLookup
     private let sender: (any QueueSending)?
     private let ownership: (any SessionOwnership)?
 
     init(
-        rules: RuleEvents, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup,
+        rules: RuleEvents, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup, streams: StreamSender,
         sender: (any QueueSending)?, ownership: (any SessionOwnership)?, context: ShardContext
     ) {
         self.context = context
@@ -20,6 +21,7 @@ final class Delivery {
         self.drops = drops
         self.moves = moves
         self.retained = retained
+        self.streams = streams
         self.sender = sender
         self.ownership = ownership
     }
@@ -210,13 +212,14 @@ final class Delivery {
             session.reportedMessages = Set(session.messagesInMemory.map(\.message.header.id))
         }
         session.inflight.beginResend()
+        streams.resume(session)
         sendQueued(of: session)
     }
 
     /// Sends queued messages while the client's in-flight window and buffer have room.
     @inline(__always)
     func sendQueued(of session: Session) {
-        if session.hasWaiting || session.inflight.hasResends { drainQueue(of: session) }
+        if session.hasWaiting || session.inflight.hasResends || session.hasStreamBacklog { drainQueue(of: session) }
     }
 
     /// Sends the retained messages that a subscription asks for.
@@ -235,7 +238,10 @@ final class Delivery {
         guard let writer = session.writer, !writer.isClosed else { return }
         // The caller's reference is unretained, and sending may close the connection and end the session.
         let retainedSession = Unmanaged.passRetained(session)
-        defer { retainedSession.release() }
+        defer {
+            if session.hasStreamBacklog { streams.sendQueued(of: session) }
+            retainedSession.release()
+        }
         while session.inflight.hasResends, writer.hasRoom,
             let entry = session.inflight.nextResend(limit: writer.limits.receiveMaximum)
         {
@@ -285,6 +291,7 @@ final class Delivery {
             session.inflight.discard(entry.packetIdentifier)
             return drops.dropped(message.view, as: entry.delivery, session: session, reason: .tooLarge)
         }
+        guard entry.position != InflightEntry.streamed else { return }
         context.countedTopics?.find(message.view.topic)?.countDelivered(qos: entry.qos)
         if rules.wantsDelivered { rules.messageDelivered(message.view, as: entry.delivery, session: session) }
     }

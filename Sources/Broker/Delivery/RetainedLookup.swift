@@ -22,7 +22,9 @@ final class RetainedLookup {
     /// - Returns: false if the subscription gets no retained messages.
     func request(for subscription: Subscription, isNew: Bool) -> Bool {
         let (session, handling) = (subscription.session, subscription.options.retainHandling)
-        guard subscription.shared == nil, handling == 0 || handling == 1 && isNew else { return false }
+        guard subscription.shared == nil, subscription.stream == nil, handling == 0 || handling == 1 && isNew else {
+            return false
+        }
         // One subscription may match every retained message, so further ones wait until the backlog has been sent.
         if session.retainedBacklog.count < context.settings.queueLimits.messages, session.retainedRequests.isEmpty {
             find(subscription)

@@ -25,6 +25,7 @@ final class SessionTable {
     private let groups: SharedGroupDispatcher
     private let drops: DropReporter
     private let moves: MovingSessions
+    private let streams: StreamSender
     private let records: (any SessionRecording)?
     private let ownership: (any SessionOwnership)?
     private let storage: (any StorageStatus)?
@@ -39,6 +40,7 @@ final class SessionTable {
     init(
         registry: ClientRegistry, router: Router, rules: RuleStage, wills: WillPublisher,
         groups: SharedGroupDispatcher, drops: DropReporter, moves: MovingSessions, offlineMembers: OfflineMembers,
+        streams: StreamSender,
         records: (any SessionRecording)?, ownership: (any SessionOwnership)?, storage: (any StorageStatus)?,
         context: ShardContext
     ) {
@@ -50,6 +52,7 @@ final class SessionTable {
         self.groups = groups
         self.drops = drops
         self.moves = moves
+        self.streams = streams
         self.records = records
         self.ownership = ownership
         self.storage = storage
@@ -90,6 +93,7 @@ final class SessionTable {
     func end(_ subscription: Subscription, of session: Session) {
         _ = session.removeSubscription(subscription.filter)
         router.remove(subscription)
+        if let stream = subscription.stream { streams.stop(stream, of: session) }
         records?.forget(subscription, of: session)
     }
 
@@ -98,6 +102,7 @@ final class SessionTable {
     /// Ends the session or keeps it for its expiry interval. [MQTT-3.1.2-23] [MQTT-3.1.2-8] [MQTT-4.1.0-1]
     /// [MQTT3-3.1.2-8]
     func clientLeft(_ session: Session) {
+        streams.stop(session)
         session.disconnect()
         session.leftAt = context.wall
         session.setOnline(false)
@@ -272,6 +277,7 @@ final class SessionTable {
         context.counters.sessionsTerminated.add(1)
         if reason == .cleanStart { context.counters.sessionsDiscarded.add(1) }
         for subscription in session.subscriptions.values { router.remove(subscription) }
+        streams.stop(session)
         // Another node may have the session, which only its registration can tell.
         if ownership?.mayHaveLostSessions == true { wills.publishWill(of: session) }
         records?.delete(session)

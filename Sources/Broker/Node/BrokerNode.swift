@@ -84,6 +84,9 @@ package final class BrokerNode: @unchecked Sendable {
     /// Nil for a node that stores no sessions.
     package var sessionLog: SessionService? { persistence.service }
 
+    /// Serves the subscriptions to streams; nil refuses them. Any thread.
+    package func setStreams(_ streams: (any StreamService)?) { services.streams.withLock { $0 = streams } }
+
     /// Whether the disk has failed, so that only a restart helps. Any thread, between start and stop.
     package var hasStorageFailed: Bool { persistence.hasFailed }
 

@@ -339,7 +339,8 @@ final class PublishPipeline {
     ) {
         for move in moves.outbound.values where epoch < move.epoch {
             var draft = RouteDraft()
-            for subscription in move.session.subscriptions.values where subscription.shared == nil {
+            for subscription in move.session.subscriptions.values
+            where subscription.shared == nil && subscription.stream == nil {
                 let matches = withBytes(subscription.topicFilter) {
                     TopicSyntax.matches(filter: $0, topic: message.topic)
                 }

@@ -60,6 +60,7 @@ final class Router: @unchecked Sendable {
     /// - Returns: see ``RouteAdvertiser/advertise(_:isPresent:)``.
     @discardableResult
     func add(_ subscription: Subscription) -> UInt64? {
+        guard subscription.stream == nil else { return nil }
         if subscription.isExclusive { exclusive.add(subscription) }
         if subscription.isToSystem { systemReaders.wrappingAdd(1, ordering: .relaxed) }
         withBytes(subscription.topicFilter) { filter in
@@ -70,6 +71,7 @@ final class Router: @unchecked Sendable {
     }
 
     func remove(_ subscription: Subscription) {
+        guard subscription.stream == nil else { return }
         if subscription.isExclusive { exclusive.release(subscription) }
         if subscription.isToSystem { systemReaders.wrappingSubtract(1, ordering: .relaxed) }
         withBytes(subscription.topicFilter) { filter in
@@ -82,7 +84,9 @@ final class Router: @unchecked Sendable {
     /// Its client has come or gone, or it is kept on disk from now on: other nodes choose by that.
     func advertise(_ session: Session) {
         guard let links else { return }
-        for subscription in session.subscriptions.values { links.advertiseAgain(subscription) }
+        for subscription in session.subscriptions.values where subscription.stream == nil {
+            links.advertiseAgain(subscription)
+        }
     }
 
     /// Changes the active rules and payload checks in one step.

@@ -26,6 +26,8 @@ struct InflightEntry {
     var position = noPosition
 
     static let noPosition = UInt64.max
+    /// The position of a message from a stream.
+    static let streamed = UInt64.max - 1
 
     var delivery: DeliveryTraits { DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first) }
 
@@ -129,6 +131,10 @@ struct InflightWindow {
         for entry in published { discard(entry.packetIdentifier) }
         if count == 0 { (entries, strays) = ([], [:]) }
         return published.filter { $0.position != InflightEntry.noPosition }.map { ($0.position, $0.qos) }
+    }
+
+    mutating func discardStreamed() {
+        for entry in used where entry.position == InflightEntry.streamed { discard(entry.packetIdentifier) }
     }
 
     private var used: [InflightEntry] { count == 0 ? [] : entries.filter { $0.phase != .free } + strays.values }

@@ -36,6 +36,12 @@ final class Session: @unchecked Sendable {
     private var newMemberships: [Subscription] = []
     /// Of the subscriptions' filters.
     private(set) var filterBytes = 0
+    /// How many of the subscriptions read streams.
+    private(set) var streamCount = 0
+    /// Nil while the client is offline, and before it reads a stream.
+    var streams: SessionStreams?
+    /// Whether events of ``streams`` wait for room. Stored, for the message path.
+    var hasStreamBacklog = false
     /// Seconds; 0 ends the session with its connection, `UInt32.max` keeps it for ever. [MQTT-3.1.2-23]
     var expiryInterval: UInt32 = 0
     var isCleanStart = true
@@ -176,6 +182,8 @@ final class Session: @unchecked Sendable {
         let previous = subscriptions.updateValue(subscription, forKey: ByteString(subscription.filter))
         if previous == nil { filterBytes += Self.cost(ofFilter: subscription.filter) }
         if let previous { endMembership(of: previous) }
+        if previous?.stream != nil { streamCount -= 1 }
+        if subscription.stream != nil { streamCount += 1 }
         if subscription.shared != nil { newMemberships.append(subscription) }
         return previous
     }
@@ -201,6 +209,7 @@ final class Session: @unchecked Sendable {
         if let subscription {
             filterBytes -= Self.cost(ofFilter: filter)
             endMembership(of: subscription)
+            if subscription.stream != nil { streamCount -= 1 }
         }
         return subscription
     }
@@ -210,6 +219,7 @@ final class Session: @unchecked Sendable {
         memberships = [:]
         newMemberships = []
         filterBytes = 0
+        streamCount = 0
     }
 
     /// Whether a CONNECT comes too late: its client has given that connection up for a newer one, which it would end, or whose session.

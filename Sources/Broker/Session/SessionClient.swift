@@ -33,4 +33,6 @@ protocol PersistedSession: AnyObject {
     var queuedCount: Int { get }
     /// Messages that were in flight on an earlier connection.
     var resendCount: Int { get }
+    /// Messages below this position of the queue may have been sent.
+    var sentBelow: UInt64 { get }
 }

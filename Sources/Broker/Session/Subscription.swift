@@ -17,13 +17,23 @@ final class Subscription: Sendable {
     /// The claim of a subscription that an operator made, which needs no right.
     static let noClaim = ""
 
+    /// Set if it reads a stream. It is not routed then, and its ``filter`` is as the client has written it.
+    let stream: StreamSubscription?
+
     /// - Parameter claim: nil for the filter itself.
-    init(session: Session, filter: String, options: DeliveryOptions, claim: String? = nil, isAutomatic: Bool = false) {
+    init(
+        session: Session, filter: String, options: DeliveryOptions, claim: String? = nil, isAutomatic: Bool = false,
+        stream: StreamSubscription? = nil
+    ) {
         self.session = session
+        self.stream = stream
         self.filter = filter
         shared = SharedFilter(filter)
         topicFilter = Self.topicFilter(of: filter)
         self.claim = isAutomatic ? nil : claim ?? topicFilter
+        var options = options
+        // A resumed stream is read again from a position, which cannot continue a QoS 2 flow.
+        if stream != nil { options.qos = min(options.qos, 1) }
         self.options = options
     }
 

@@ -28,6 +28,7 @@ final class NodeServices: @unchecked Sendable {
     let denials = Denials()
     let losses: SessionLossAlarms
     let topicMetrics = TopicMetrics()
+    let streams = Guarded<(any StreamService)?>(nil)
     /// The active value, for threads other than the shards'.
     let maxPacketSize: Atomic<Int>
 

@@ -88,11 +88,17 @@ final class Shard: @unchecked Sendable {
             ignoresSystemTopics: options.ignoresSystemTopics, rowStore: rowStore, shard: context)
         rules.authorizes = access?.authorizes ?? false
 
+        topics = try SpecialTopics(
+            delayed: node.delayed, access: access, rules: rules, recorder: delayedRecorder, context: context)
+        rules.republisher.topics = topics
+        let streams = StreamAccess(service: { node.streams.withLock { $0 } }, mount: topics.resolve(filter:publisher:))
         drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
             rules: rules.events, drops: drops, moves: moves,
             retained: RetainedLookup(store: node.retained, access: access, storage: storage, context: context),
+            streams: StreamSender(
+                source: streams, scheduler: scheduler, records: persistence?.records, context: context),
             sender: persistence?.sender, ownership: persistence?.ownership,
             context: context)
         groups = SharedGroupDispatcher(
@@ -106,9 +112,6 @@ final class Shard: @unchecked Sendable {
         payloads = PayloadStage(
             routes: routes, rules: rules, drops: drops, births: BirthTracker(store: node.retained, retained: retained),
             context: context)
-        topics = try SpecialTopics(
-            delayed: node.delayed, access: access, rules: rules, recorder: delayedRecorder, context: context)
-        rules.republisher.topics = topics
         admission = PublishAdmission(
             rules: rules, outboxes: outboxes, scheduler: scheduler, storage: storage, forwarding: forwarding,
             context: context)
@@ -130,7 +133,8 @@ final class Shard: @unchecked Sendable {
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             offlineMembers: OfflineMembers(router: router, backlogs: persistence?.sharedBacklogs, context: context),
-            records: persistence?.records, ownership: persistence?.ownership, storage: storage, context: context)
+            streams: delivery.streams, records: persistence?.records, ownership: persistence?.ownership,
+            storage: storage, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
         resumes = ResumeReview(access: access, review: review, scheduler: scheduler, context: context)
         opener = SessionOpener(
@@ -150,7 +154,8 @@ final class Shard: @unchecked Sendable {
             context: context)
         let subscriptions = SubscriptionHandler(
             router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,
-            authorizer: authorizer, review: review, ruleEvents: ruleEvents, systemEvents: systemEvents,
+            streams: StreamResolver(source: streams), authorizer: authorizer, review: review, ruleEvents: ruleEvents,
+            systemEvents: systemEvents,
             scheduler: scheduler, records: persistence?.records, commits: commits, context: context)
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let clientAdmission = Admission(
@@ -300,6 +305,7 @@ final class Shard: @unchecked Sendable {
         wills.undecided.timerTick()
         sessions.passOnSharedBacklogs()
         delivery.sendLateRetained()
+        delivery.streams.timerTick()
         persistence?.timerTick()
         forwarding?.timerTick()
         admission.timerTick()
@@ -357,6 +363,7 @@ final class Shard: @unchecked Sendable {
         handlers.flow.removeAll()
         admission.removeAll()
         resumes.removeAll()
+        delivery.streams.stopAll()
         wills.undecided.removeAll()
         scheduler.cancelPostponed()
         mailbox.discard()

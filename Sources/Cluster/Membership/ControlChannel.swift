@@ -21,6 +21,12 @@ package struct ControlChannel: Sendable {
         mesh.handle(method) { _, body, reply in handler(body, reply) }
     }
 
+    /// - Parameter reply: runs on the mesh's thread, so it must not block.
+    package func call(_ node: String, _ request: [UInt8], timeout: Duration, reply: @escaping Reply) {
+        let milliseconds = Int(timeout / .milliseconds(1))
+        mesh.call(NodeName(node), method: method, body: request, timeoutMilliseconds: milliseconds, completion: reply)
+    }
+
     /// Sends a request to several nodes at once.
     /// - Returns: a function that blocks until all have answered or timed out.
     package func send(
@@ -28,12 +34,11 @@ package struct ControlChannel: Sendable {
     ) -> () -> [String: Result<[UInt8], MeshError>] {
         let results = Results()
         let done = runtime.makeSemaphore()
-        let milliseconds = Int(timeout / .milliseconds(1))
         // A mesh that is stopping may never call back.
-        let deadline = runtime.now + Int64(milliseconds) + 500
+        let deadline = runtime.now + Int64(timeout / .milliseconds(1)) + 500
         for node in nodes {
             results.byNode.withLock { $0[node] = .failure(.timedOut) }
-            mesh.call(NodeName(node), method: method, body: request, timeoutMilliseconds: milliseconds) { result in
+            call(node, request, timeout: timeout) { result in
                 results.byNode.withLock { $0[node] = result }
                 done.signal()
             }

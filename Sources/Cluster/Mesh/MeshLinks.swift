@@ -201,6 +201,8 @@ package enum MeshMethod: UInt8, Sendable {
     case findQueued = 17
     /// Copies of archive files, and the lists of them.
     case archive = 18
+    /// The ends of the archives that are streams, and their rows.
+    case stream = 19
     /// What the node has measured about itself: see ``FactExchange``.
     case facts = 24
 }

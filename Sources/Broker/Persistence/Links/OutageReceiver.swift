@@ -119,7 +119,8 @@ struct OutageReceiver {
     func disconnectAll(createdBy wall: Int64) {
         disconnect(
             shard.sessions.settled.filter { session in
-                isAffected(session, by: wall) && session.subscriptions.values.contains { $0.options.qos > 0 }
+                isAffected(session, by: wall)
+                    && session.subscriptions.values.contains { $0.options.qos > 0 && $0.stream == nil }
             })
     }
 

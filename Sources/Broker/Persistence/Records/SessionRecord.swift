@@ -110,6 +110,7 @@ struct SessionRecord {
         (session.username, session.owner, session.isCleanStart) = (username, owner, isCleanStart)
         (session.expiryInterval, session.will, session.leftAt) = (expiryInterval, will, leftAt)
         session.lastConnect = details?.lastConnect
+        for stream in details?.streams ?? [] { _ = session.add(stream.makeSubscription(of: session)) }
         if hasAccessControl {
             session.access = access ?? ClientAccess(clientID: session.clientID, username: username, owner: owner)
         }
@@ -126,12 +127,12 @@ extension StoredSubscription {
         (identifier, claim) = (options.subscriptionIdentifier, subscription.claim.map { Array($0.utf8) })
     }
 
-    func makeSubscription(of session: Session) -> Subscription {
+    func makeSubscription(of session: Session, stream: StreamSubscription? = nil) -> Subscription {
         let options = DeliveryOptions(
             qos: qos, noLocal: noLocal, retainAsPublished: retainAsPublished, retainHandling: retainHandling,
             subscriptionIdentifier: identifier)
         return Subscription(
             session: session, filter: String(decoding: filter, as: UTF8.self), options: options,
-            claim: claim.map { String(decoding: $0, as: UTF8.self) }, isAutomatic: claim == nil)
+            claim: claim.map { String(decoding: $0, as: UTF8.self) }, isAutomatic: claim == nil, stream: stream)
     }
 }

@@ -104,6 +104,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             context.counters.storageRefused.add(1)
             return false
         }
+        // The session's record has it, with its position.
+        guard subscription.stream == nil else { return true }
         writer.append(for: session) { .subscribe(epoch: $0, StoredSubscription(subscription)) }
         session.writer?.awaitRouting()
         logs.holds.hasSubscribed = true
@@ -111,6 +113,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     func forget(_ subscription: Subscription, of session: Session) {
+        guard subscription.stream == nil else { return save(session) }
         writer.append(for: session) { .unsubscribe(epoch: $0, filter: Array(subscription.filter.utf8)) }
     }
 

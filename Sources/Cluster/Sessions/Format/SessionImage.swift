@@ -55,14 +55,14 @@ package struct StoredSubscription: Equatable, Sendable {
 
     package init(filter: [UInt8], qos: UInt8) { (self.filter, self.qos) = (filter, qos) }
 
-    init(_ input: inout StoredReader) {
+    package init(_ input: inout StoredReader) {
         self.init(filter: Array(input.counted()), qos: input.byte() & 3)
         (noLocal, retainAsPublished, retainHandling) = (input.flag(), input.flag(), input.byte())
         identifier = input.integer()
         claim = input.optional().map { Array($0) }
     }
 
-    func append(to buffer: OutputBuffer) {
+    package func append(to buffer: OutputBuffer) {
         buffer.append(counted: filter)
         buffer.append(qos)
         buffer.append(flag: noLocal)
