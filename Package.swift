@@ -108,9 +108,13 @@ let admin = [
         "Admin/History",
         [
             "Archive", "Broker", "Buffers", "ConfigSchema", "Control", "Dispatcher", "JSONTree", "MQTTCodec",
-            "Membership", "OfflineRules", "Problems", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets", "RuleState",
-            "RuleTools", "Sinks", "Storage", "Topics", "Windows", log,
+            "Membership", "Mesh", "OfflineRules", "Problems", "RowQueue", "RuleEngine", "RuleFiles", "RuleSets",
+            "RuleState",
+            "RuleTools", "Sinks", "Storage", "Streams", "Topics", "Windows", log,
         ], unoptimised),
+    module(
+        "Admin/Streams",
+        ["Access", "Archive", "Broker", "Buffers", "ConfigSchema", "JSONTree", "MQTTCodec", "Topics", log]),
     module(
         "Admin/Control",
         [
@@ -122,7 +126,8 @@ let admin = [
     module(
         "Admin/RuleSets",
         [
-            "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue", "RuleEngine",
+            "Archive", "Broker", "Buffers", "ConfigSchema", "Dispatcher", "JSONTree", "NodeConfig", "RowQueue",
+            "RuleEngine",
             "RuleFiles", "RuleState", "Sinks", "Windows", log,
         ], unoptimised),
     module(
@@ -324,7 +329,9 @@ let testsAndBenchmarks = [
     helper("Tests/TestSupport", ["CSerialTests"]),
     .target(name: "CSerialTests", path: "Tests/CSerialTests"),
     tests("AccessTests", ["Access", "AccessBackends", "Buffers", "ConfigSchema", "JSONTree", log]),
-    tests("ArchiveTests", ["Archive", "Buffers", "HTTPClient", "RowQueue", "RuleEngine"]),
+    tests(
+        "ArchiveTests",
+        ["Archive", "Broker", "Buffers", "HTTPClient", "RowQueue", "RuleEngine", "Streams", "Topics", log]),
     tests(
         "BrokerTests",
         [

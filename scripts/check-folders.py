@@ -92,6 +92,7 @@ LAYERS = {
         "Archive",
         "Registry",
     ],
+    "Admin/Streams": ["Positions", "Reading", "Serving"],
     "Broker": [
         "Support",
         "Options",
@@ -106,6 +107,7 @@ LAYERS = {
         "Router",
         "Mailbox",
         "Interfaces",
+        "Streams",
         "Delivery",
         "Publish",
         "Lifecycle",

@@ -3,6 +3,7 @@ import Control
 import FoundationEssentials
 import JSONTree
 import MQTTCodec
+import Streams
 
 /// A row of the archive, decoded.
 struct ArchivedMessage: Decodable {
@@ -28,7 +29,7 @@ struct ArchivedMessage: Decodable {
         else { return nil }
         var original = MessageReplayer.Original(MessageInjector.Draft(topic: topic, payload: bytes))
         (original.draft.qos, original.draft.isRetained, original.draft.properties) = (
-            UInt8(clamping: min(qos, 2)), retain, properties
+            UInt8(clamping: min(qos, 2)), retain, Properties(archived: Array(detail.utf8))
         )
         (original.id, original.receivedAt, original.clientID, original.peerHost) = (id, timestamp, clientid, peerhost)
         original.username = username.isEmpty ? nil : username
@@ -42,24 +43,6 @@ struct ArchivedMessage: Decodable {
     var refusal: ReasonCode? {
         guard event == "delivery.dropped", reason == "refused" else { return nil }
         return JSONValue(Array(detail.utf8))?["puback_code"]?.integer.map { ReasonCode(rawValue: UInt8(clamping: $0)) }
-    }
-
-    private var properties: Properties {
-        var properties = Properties()
-        guard !detail.isEmpty, let details = JSONValue(Array(detail.utf8)), let given = details["pub_props"] else {
-            return properties
-        }
-        properties.payloadFormatIndicator = given["Payload-Format-Indicator"]?.integer.map(UInt8.init(clamping:))
-        properties.messageExpiryInterval = given["Message-Expiry-Interval"]?.integer.map(UInt32.init(clamping:))
-        properties.contentType = given["Content-Type"]?.string
-        properties.responseTopic = given["Response-Topic"]?.string
-        properties.correlationData =
-            details["correlation_data_base64"]?.string.flatMap { Data(base64Encoded: $0) }.map(Array.init)
-            ?? given["Correlation-Data"]?.string.map { Array($0.utf8) }
-        properties.userProperties = (given["User-Property-Pairs"]?.items ?? []).map {
-            .init(name: $0["key"]?.string ?? "", value: $0["value"]?.string ?? "")
-        }
-        return properties
     }
 }
 

@@ -4,6 +4,7 @@ import Control
 import Dispatch
 import Dispatcher
 import Glibc
+import RowQueue
 import RuleEngine
 import RuleSets
 import Sinks
@@ -43,6 +44,10 @@ final class LocalArchive: Sendable {
     /// Also those whose sink cannot be opened.
     private var handles: [SinkHandle] {
         rules.runtime.sinks.filter { $0.archiveKey != 0 && !$0.queue.isRemoved }.sorted { $0.id < $1.id }
+    }
+
+    func handles(of archive: String) -> [SinkHandle] {
+        handles.filter { $0.archiveKey == RowTrace.key(ofArchive: archive) }
     }
 
     /// By archive.
@@ -125,6 +130,14 @@ final class LocalArchive: Sendable {
 
     // MARK: Searches
 
+    /// On Linux this concerns only the calling thread.
+    static func lowerThreadPriority() { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+
+    /// On the calling thread.
+    func run(_ scan: FileScan) throws(ArchiveError) -> FileScan.Result {
+        try scan.run(in: SearchSources(store, targets: scan.isObject ? uploadTargets : [:], connect: connect))
+    }
+
     /// - Parameter scope: nil for the node's own files.
     func search<Value: Sendable>(_ scope: SearchScope?, _ body: @escaping @Sendable (SearchSources) throws -> Value)
         throws(ControlError) -> Value
@@ -132,8 +145,7 @@ final class LocalArchive: Sendable {
         let (outcome, done) = (Outcome<Value>(), DispatchSemaphore(value: 0))
         let targets = uploadTargets
         try workers.submit { [self] in
-            // On Linux this concerns only the calling thread.
-            setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
+            Self.lowerThreadPriority()
             let sources = SearchSources(store, scope: scope, targets: targets, resources: resources(), connect: connect)
             let result = Result { try body(sources) }.mapError(ControlError.init)
             outcome.value.withLock { $0 = result }

@@ -3,8 +3,10 @@ package import Broker
 package import Control
 package import Logging
 package import Membership
+import Streams
+import Synchronization
 
-/// Owns a node's searches, replays and copies of its archives. Any thread. [ADR-0038]
+/// Owns a node's searches, replays, streams and copies of its archives. Any thread. [ADR-0038]
 package final class NodeHistory: HistoryService {
     package static let operations: [any AnyControlOperation] = [
         ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all,
@@ -16,6 +18,10 @@ package final class NodeHistory: HistoryService {
     fileprivate let jobs: JobTable
     private let handover: ArchiveHandover
     private let isClustered: Bool
+    private let node: BrokerNode
+    private let logger: Logger
+    /// Between the start and the stop of a node with threads.
+    private let streams = Mutex<(hub: StreamHub, source: ClusterStreams)?>(nil)
 
     package init(node: BrokerNode, rules: RuleDeployment, cluster: ClusterNode?, dataDirectory: String, logger: Logger)
     {
@@ -31,6 +37,8 @@ package final class NodeHistory: HistoryService {
         jobs = JobTable(ReplayStore(dataDirectory: dataDirectory, files: node.files))
         handover = ArchiveHandover(archive: archive, copier: copier, logger: logger)
         isClustered = cluster != nil
+        self.node = node
+        self.logger = logger
     }
 
     package var store: ArchiveStore { archive.store }
@@ -40,7 +48,12 @@ package final class NodeHistory: HistoryService {
 
     package func start(_ plane: ControlPlane) throws(ControlError) {
         try copier?.start()
-        if plane.node.hasThreads { jobs.load(plane) }
+        guard node.hasThreads else { return }
+        jobs.load(plane)
+        let source = ClusterStreams(plane, logger: logger)
+        let hub = StreamHub(source: source, logger: logger)
+        streams.withLock { $0 = (hub, source) }
+        node.setStreams(hub)
     }
 
     package func resumeReplays(_ plane: ControlPlane) { jobs.resumeInterrupted(plane) }
@@ -50,6 +63,11 @@ package final class NodeHistory: HistoryService {
     package func stop(stopPeers: () -> Void) {
         archive.beginStop()
         jobs.stop()
+        if let (hub, source) = streams.withLock({ $0.take() }) {
+            node.setStreams(nil)
+            hub.stop()
+            source.stop()
+        }
         stopPeers()
         archive.stop()
     }

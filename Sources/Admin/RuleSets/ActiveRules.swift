@@ -1,3 +1,4 @@
+package import Archive
 package import Broker
 package import Dispatcher
 package import Logging
@@ -88,6 +89,8 @@ package final class ActiveRules: Sendable {
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
     private let state = Mutex(State())
+    /// Not in `state`, which is locked while an installation waits for the shards.
+    private let activeStreams = Mutex<[StreamDefinition]>([])
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
         host = RuleHost(broker)
@@ -114,6 +117,9 @@ package final class ActiveRules: Sendable {
         environment.mqttSessions = sources.sessions
         self.environment = environment
     }
+
+    /// The archives that clients may subscribe to. Shards may ask.
+    package var streams: [StreamDefinition] { activeStreams.withLock { $0 } }
 
     /// How many rule sets have been installed.
     package var installCount: Int { state.withLock { $0.installs } }
@@ -153,6 +159,7 @@ package final class ActiveRules: Sendable {
                     handle.map { (entry.key, $0) }
                 }
                 state.installs += 1
+                activeStreams.withLock { $0 = loaded.definition.streams }
                 RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger).check(plan, after: state.plan)
                 state.plan = plan
                 state.backlogChanges = changes.backlog

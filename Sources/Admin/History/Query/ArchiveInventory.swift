@@ -56,8 +56,10 @@ struct ArchiveInventory {
     private(set) var coverage: SearchCoverage
     /// What no archive's record can tell: that there is no archive, or that messages are delayed.
     private(set) var unarchived: [CoverageGap] = []
-    private let absent: [NodeReport]
-    private let silent: [String]
+    /// The last reports of nodes that are down or gone.
+    let absent: [NodeReport]
+    /// The members that have not answered.
+    let silent: [String]
     /// Milliseconds since 1970.
     private let now: Int64
     private let linked: Set<String>
@@ -160,6 +162,11 @@ struct ArchiveInventory {
             || settings[archive].map {
                 $0.upload == nil && $0.retention.isExpired(time, now: now)
             } == true
+    }
+
+    /// The files that a node which is down has written, unless retention has deleted them since.
+    func remainingFiles(of report: NodeReport) -> [FileEntry] {
+        report.files.filter { !$0.isCopy && !isDeleted($0.name.archive, $0.name.node, $0.latest, owner: report) }
     }
 
     /// Whether the query reaches back to that time.
