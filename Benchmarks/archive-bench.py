@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures the managed archive beside DuckDB with one thread on the same files, and prints one table.
+"""Measures the managed archive beside DuckDB with one thread on the same files, and its streams beside NATS JetStream.
 
-    Benchmarks/archive-bench.py [--messages N] [--clients N] [--runs N] [--json FILE]
+    Benchmarks/archive-bench.py [--only searches|streams] [--messages N] [--clients N] [--runs N] [--json FILE]
 
 Sluice's CPU time is that of the whole command; DuckDB's is that of the statement, without its start-up.
 Exit code: 0 also when a target is missed; 1 when a measurement failed or the two found different rows.
@@ -29,6 +29,8 @@ import duckdb
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "Tests/Integration"))
+import stream_bench  # noqa: E402
+
 from support.api import brokers  # noqa: E402
 from support.archive import COLUMNS, archives, finished_files, folder, query  # noqa: E402
 from support.broker import binary, clean_environment  # noqa: E402
@@ -218,8 +220,21 @@ def measure_object_storage(directory: Path) -> Row:
     )
 
 
+def measure_searches(options: argparse.Namespace) -> list[Row]:
+    with tempfile.TemporaryDirectory() as temporary:
+        directory = Path(temporary) / "flow"
+        off, on = (publish(options.messages, options.clients, to) / options.messages * 1e6 for to in (None, directory))
+        size, message = measure_size(directory, options.messages)
+        rows = [*measure_queries(directory, options.clients // 2, message, options.runs), size]
+        rows += [measure_statistics(directory, options.runs), measure_export(directory, options.runs)]
+        rows.append(measure_object_storage(directory))
+    rows.append(("archiving, CPU per message", "4 us", f"{on - off:.1f} us ({on:.1f} with, {off:.1f} without)"))
+    return rows
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", choices=["searches", "streams"])
     parser.add_argument("--messages", type=int, default=1_000_000)
     parser.add_argument("--clients", type=int, default=10_000)
     parser.add_argument("--runs", type=int, default=3, help="of each query; the median counts")
@@ -230,14 +245,9 @@ def main() -> None:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
 
-    with tempfile.TemporaryDirectory() as temporary:
-        directory = Path(temporary) / "flow"
-        off, on = (publish(options.messages, options.clients, to) / options.messages * 1e6 for to in (None, directory))
-        size, message = measure_size(directory, options.messages)
-        rows = [*measure_queries(directory, options.clients // 2, message, options.runs), size]
-        rows += [measure_statistics(directory, options.runs), measure_export(directory, options.runs)]
-        rows.append(measure_object_storage(directory))
-    rows.append(("archiving, CPU per message", "4 us", f"{on - off:.1f} us ({on:.1f} with, {off:.1f} without)"))
+    rows = [] if options.only == "streams" else measure_searches(options)
+    if options.only != "searches":
+        rows += stream_bench.measure(options.messages, options.runs, cpu_seconds)
 
     print(f"{options.messages} messages at QoS 0 from {options.clients} clients; DuckDB {duckdb.__version__}")
     for what, target, measured in [("what", "target", "measured"), *rows]:

@@ -41,8 +41,8 @@ bench-logins: build $(VENV)/ready ## measure logins against each database, also 
 	$(PYTHON) Benchmarks/login-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-archive
-bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows, beside DuckDB
-	@scripts/setup.sh servers
+bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows beside DuckDB, and streams beside NATS JetStream
+	@scripts/setup.sh servers bench-jobs
 	$(PYTHON) Benchmarks/archive-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-waits
