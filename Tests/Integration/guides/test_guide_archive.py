@@ -19,7 +19,13 @@ def test_the_commands_of_the_guide_print_what_it_shows(sluice, tmp_path):
     broker = sluice(rules={"support.yaml": re.search(r"```yaml\n(.*?)```", page, re.S)[1]})
     shell = Shell(broker, tmp_path)
 
-    commands = examples(page.replace("-p 1883", f"-p {broker.port}"))
-    assert commands
-    for command, shown in commands:
-        assert lines(shell.run(command)) == lines(shown), command
+    # Each rule file is followed by the commands that need it.
+    _, *parts = re.split(r"```yaml\n(.*?)```", page.replace("-p 1883", f"-p {broker.port}"), flags=re.S)
+    for rules, text in zip(parts[::2], parts[1::2], strict=True):
+        if rules != parts[0]:
+            broker.write_rules("support.yaml", rules)
+            broker.ask("rules reload")
+        commands = examples(text)
+        assert commands
+        for command, shown in commands:
+            assert lines(shell.run(command)) == lines(shown), command
