@@ -1,6 +1,7 @@
 """Subscriptions to an archive on one node: the protocol, sessions, access and the bucket."""
 
 import json
+import re
 import struct
 import time
 
@@ -38,7 +39,8 @@ def test_messages_keep_their_content_and_run_no_rule_again(sluice, client):
     own = {"ts": f"{row['timestamp']}000", "key": "客户", "stream-message-id": row["id"]}
     assert user_properties(first) == own | {"k": "1", "stream-cursor": user_properties(first)["stream-cursor"]}
     assert (last.payload, last.qos) == (b"last", 1)
-    assert user_properties(last)["stream-gap"].endswith(" too_large")
+    moment = r"\d{4}-\d\d-\d\dT[\d:]{8}\.\d{3}\+00:00"
+    assert re.fullmatch(f"{moment}/{moment} too_large", user_properties(last)["stream-gap"])
 
     messages, gaps = history(sender, "$stream/flow", "-1h")
     assert (len(messages), [gap["cause"] for gap in gaps]) == (4, [])
