@@ -1,19 +1,13 @@
 /// Writes and reads Base64. The decoders differ in the text that they accept. [RFC 4648]
 public enum Base64 {
+    private static let standardAlphabet: StaticString =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+    private static let urlAlphabet: StaticString = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
     /// The standard alphabet, with padding. [RFC 4648 §4]
     package static func append(_ bytes: Bytes, to output: OutputBuffer) {
-        output.reserve((bytes.count + 2) / 3 * 4)
-        var position = 0
-        while position < bytes.count {
-            let left = bytes.count - position
-            let second = left > 1 ? bytes[position + 1] : 0
-            let third = left > 2 ? bytes[position + 2] : 0
-            output.append(digit(bytes[position] >> 2))
-            output.append(digit((bytes[position] & 3) << 4 | second >> 4))
-            output.append(left > 1 ? digit((second & 15) << 2 | third >> 6) : UInt8(ascii: "="))
-            output.append(left > 2 ? digit(third & 63) : UInt8(ascii: "="))
-            position += 3
-        }
+        appendUnpadded(bytes, alphabet: standardAlphabet, to: output)
+        for _ in 0..<(3 - bytes.count % 3) % 3 { output.append(UInt8(ascii: "=")) }
     }
 
     /// The allocating form of ``append(_:to:)``.
@@ -32,15 +26,7 @@ public enum Base64 {
 
     /// The same without an allocation.
     package static func appendURL(_ bytes: Bytes, to output: OutputBuffer) {
-        let start = output.count
-        append(bytes, to: output)
-        output.truncate(to: start + (bytes.count * 4 + 2) / 3)
-        let text = UnsafeMutableRawBufferPointer(mutating: Bytes(rebasing: output.bytes[start...]))
-        for index in text.indices {
-            let digit = text[index]
-            text[index] =
-                digit == UInt8(ascii: "+") ? UInt8(ascii: "-") : digit == UInt8(ascii: "/") ? UInt8(ascii: "_") : digit
-        }
+        appendUnpadded(bytes, alphabet: urlAlphabet, to: output)
     }
 
     /// Requires padding, and skips white space.
@@ -110,14 +96,18 @@ public enum Base64 {
         }
     }
 
-    private static func digit(_ six: UInt8) -> UInt8 {
-        switch six {
-        case 0..<26: UInt8(ascii: "A") + six
-        case 26..<52: UInt8(ascii: "a") + (six - 26)
-        case 52..<62: UInt8(ascii: "0") + (six - 52)
-        case 62: UInt8(ascii: "+")
-        default: UInt8(ascii: "/")
+    private static func appendUnpadded(_ bytes: Bytes, alphabet: StaticString, to output: OutputBuffer) {
+        output.reserve((bytes.count + 2) / 3 * 4)
+        let digits = alphabet.utf8Start
+        var target = output.writePointer.assumingMemoryBound(to: UInt8.self)
+        for position in stride(from: 0, to: bytes.count, by: 3) {
+            let second = position &+ 1 < bytes.count ? Int(bytes[position &+ 1]) : 0
+            let third = position &+ 2 < bytes.count ? Int(bytes[position &+ 2]) : 0
+            let group = Int(bytes[position]) << 16 | second << 8 | third
+            for index in 0..<4 { target[index] = digits[group &>> (18 &- 6 &* index) & 63] }
+            target += 4
         }
+        output.advance((bytes.count * 4 + 2) / 3)
     }
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D }

@@ -101,13 +101,21 @@ package struct Lane: Sendable, Equatable {
     }
 
     /// The first file that may have rows after the mark.
-    func file(after mark: RowMark) -> File? {
+    func file(after mark: RowMark) -> File? { files[index(after: mark)...].first }
+
+    /// The last of the files after the mark that end before a time, up to the first that does not.
+    func lastFile(after mark: RowMark, endingBefore time: Int64) -> File? {
+        let rest = index(after: mark)..<files.count
+        return rest.prefix { files[$0].entry.bounds.latest < time }.last.map { files[$0] }
+    }
+
+    private func index(after mark: RowMark) -> Int {
         var range = files.indices
         while !range.isEmpty {
             let middle = (range.lowerBound + range.upperBound) / 2
             range = precedes(mark, files[middle].end) ? range.lowerBound..<middle : middle + 1..<range.upperBound
         }
-        return range.lowerBound < files.count ? files[range.lowerBound] : nil
+        return range.lowerBound
     }
 
     /// Whether files are missing between a mark and a place in a later file.

@@ -76,8 +76,8 @@ final class LaneReader {
             }
             if !lane.isInSameFile(mark, file.start) {
                 try skip(to: file.start, scans, gaps: &gaps)
-            } else if file.entry.bounds.latest < scans.since {
-                mark = end(of: file)
+            } else if let unwanted = lane.lastFile(after: mark, endingBefore: scans.since) {
+                mark = end(of: unwanted)
             } else if file.holders.isEmpty {
                 if file.entry.isUploaded, scans.map.unlistedUntil != nil { throw .needsBucket }
                 isBlocked = true

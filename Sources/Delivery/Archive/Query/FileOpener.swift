@@ -57,7 +57,10 @@ final class FileOpener {
     }
 
     /// Nil if the file is gone or, after a report, unreadable.
-    func open(_ file: SearchedFile, _ matcher: RowMatcher) -> OpenFile? {
+    /// - Parameter rows: the result has only frames with these rows, and at most `maxFrames`.
+    func open(_ file: SearchedFile, _ matcher: RowMatcher, rows: Range<Int> = 0..<Int.max, maxFrames: Int = .max)
+        -> OpenFile?
+    {
         let name = file.entry.name
         do throws(ArchiveError) {
             let source: any ByteSource =
@@ -67,7 +70,11 @@ final class FileOpener {
             if known.index.frames.contains(where: { $0.earliest > $0.latest }) {
                 report(damage: Self.foreignLines, of: name, local: file.local)
             }
-            let frames = known.index.frames.filter { matcher.mayMatch($0, of: known.index) }
+            var frames: [Frame] = []
+            for frame in known.index.frames where rows.overlaps(frame.firstRow..<frame.firstRow + frame.rows) {
+                if matcher.mayMatch(frame, of: known.index) { frames.append(frame) }
+                if frames.count == maxFrames { break }
+            }
             page.statistics.skippedFrames += known.index.frames.count - frames.count
             (source as? RemoteObject)?.expect(frames)
             return OpenFile(
@@ -80,7 +87,7 @@ final class FileOpener {
             }
             var finished = ListedFile(file: ArchiveFile(name, .finished, folder: local.file.folder), entry: local.entry)
             finished.entry.form = .finished
-            return open(SearchedFile(entry: finished.entry, local: finished), matcher)
+            return open(SearchedFile(entry: finished.entry, local: finished), matcher, rows: rows, maxFrames: maxFrames)
         }
     }
 

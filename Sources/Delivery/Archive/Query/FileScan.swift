@@ -37,9 +37,6 @@ package struct FileScan: Sendable, Codable {
         }
     }
 
-    /// Bounds the time of a scan that finds little.
-    private static let maxFrames = 128
-
     package let file: FileEntry
     package let isObject: Bool
     package let rows: Range<Int>
@@ -47,7 +44,7 @@ package struct FileScan: Sendable, Codable {
     package let since: Int64
     /// A topic filter; nil for all topics.
     package let topic: String?
-    /// The scan ends with the match that reaches this size.
+    /// The scan ends at the latest with the match that reaches this size.
     package let maxBytes: Int
 
     package init(_ file: FileEntry, isObject: Bool, rows: Range<Int>, since: Int64, topic: String?, maxBytes: Int) {
@@ -59,6 +56,10 @@ package struct FileScan: Sendable, Codable {
         self.maxBytes = maxBytes
     }
 
+    /// Bounds the time of a scan that finds little. An object's frames are fetched together, so no more are asked for than
+    /// the result has room for.
+    private var maxFrames: Int { isObject ? maxBytes / Frame.targetBytes + 1 : 128 }
+
     /// - Throws: if the file is gone or cannot be read at the moment.
     package func run(in sources: SearchSources) throws(ArchiveError) -> Result {
         var filter = ArchiveFilter()
@@ -68,7 +69,9 @@ package struct FileScan: Sendable, Codable {
         let reader = try FrameReader(filter, sources, hidesPayloads: false)
         let root = file.isCopy ? sources.store.copies.root : sources.store.own.root
         let local = isObject ? nil : ListedFile(file: ArchiveFile(file.name, file.form, root: root), entry: file)
-        guard let open = reader.files.open(SearchedFile(entry: file, local: local), reader.matcher) else {
+        let searched = SearchedFile(entry: file, local: local)
+        // The frame after the last tells where the next scan begins.
+        guard let open = reader.files.open(searched, reader.matcher, rows: rows, maxFrames: maxFrames + 1) else {
             throw failure(in: reader.files.page)
         }
         var result = read(open, with: reader)
@@ -80,14 +83,17 @@ package struct FileScan: Sendable, Codable {
     }
 
     private func read(_ open: FileOpener.OpenFile, with reader: FrameReader) -> Result {
-        let wanted = open.frames.filter { rows.overlaps($0.firstRow..<$0.firstRow + $0.rows) }
-        // An object's frames are fetched together, so no more are asked for than the result has room for.
-        let frames = wanted.prefix(isObject ? maxBytes / Frame.targetBytes + 1 : Self.maxFrames)
+        let frames = open.frames.prefix(maxFrames)
         (open.source as? RemoteObject)?.expect(Array(frames))
         let output = OutputBuffer()
-        var nextRow = wanted.dropFirst(frames.count).first?.firstRow
+        var nextRow = open.frames.dropFirst(frames.count).first?.firstRow
         var isFull = false
         for frame in frames where !isFull {
+            // The next scan would decompress and parse this frame again.
+            if output.count > max(maxBytes / 2, maxBytes - Frame.targetBytes) {
+                nextRow = frame.firstRow
+                break
+            }
             reader.forEachMatch(in: frame, of: open) { _, number in
                 !isFull && rows.contains(number)
             } _: { row, number in
