@@ -31,6 +31,23 @@ import Testing
         #expect(try archive.store.states()["flow"]?.deletedUntil == start)
     }
 
+    @Test func `a deletion soon after a start is recorded up to its last row, but not beyond the present`() throws {
+        let archive = try SampleArchive()
+        try archive.write([.init(number: 0, time: start)])
+        _ = try retention(archive).apply(wall: start, monotonic: 0)
+        try archive.write([.init(number: 1, time: start + 5 * Self.minute)])
+        var policy = ArchiveRetention()
+        policy.maxBytes = 1
+        let run = try RetentionRun(archive: "flow", store: archive.store, policy: policy, copies: 2, upload: nil)
+        #expect(try run.apply(wall: start + 6 * Self.minute, monotonic: 0).deleted[.maxBytes]?.files == 2)
+        let state = try #require(try archive.store.states()["flow"])
+        #expect(state.deletedUntil == start + 5 * Self.minute && state.expiredUntil == state.deletedUntil)
+
+        // The clock had been five minutes ahead.
+        _ = try run.apply(wall: start + 2 * Self.minute, monotonic: Self.minute)
+        #expect(try archive.store.states()["flow"]?.deletedUntil == start + 2 * Self.minute)
+    }
+
     @Test func `a node's retention does not reach the copies of its earlier data directory`() throws {
         let (earlier, origin, core) = (try SampleArchive(), try SampleArchive(), try SampleArchive(node: "core"))
         try earlier.write([.init(number: 0, time: start)])

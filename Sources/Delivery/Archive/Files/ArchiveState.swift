@@ -36,6 +36,14 @@ package struct ArchiveState: Sendable, Hashable, Codable {
         }
     }
 
+    /// Rows that were written and deleted while the clock was ahead must not account for those that are yet to come.
+    mutating func limitDeletions(to present: Int64) {
+        expiredUntil = min(expiredUntil, present)
+        deletedUntil = min(deletedUntil, present)
+        offloadedUntil = min(offloadedUntil, present)
+        movedUntil = min(movedUntil, present)
+    }
+
     /// Whether the node has deleted the original of this copy.
     func hasExpired(_ entry: FileEntry) -> Bool { entry.name.start >= expiredFrom && entry.latest <= expiredUntil }
 

@@ -49,6 +49,9 @@ package final class RetentionRun {
     package func apply(wall: Int64, monotonic: Int64) throws(ArchiveError) -> Outcome {
         let files = try (store.own.files() + store.copies.files()).filter { $0.file.name.archive == archive }
         let now = trustedTime(wall: wall, monotonic: monotonic, files)
+        // After a start, `now` is behind for an hour, and a limit of size can delete later rows.
+        let present = max(wall, clock?.lastTrusted ?? wall)
+        state.limitDeletions(to: present)
         coverage?.note(files.map(\.entry))
         var outcome = Outcome()
         var due = policy.due(files, origins: store.origins, now: now)
@@ -59,7 +62,7 @@ package final class RetentionRun {
             }
             due.removeAll { $0.cause != .origin && !isUploaded($0.listed) }
         }
-        for deletion in due { note(deletion, now: now) }
+        for deletion in due { note(deletion, present: present) }
         // On a full disk, deleting makes the room for the state.
         let saving = Result { () throws(ArchiveError) in try save() }
         for deletion in due { try delete(deletion, &outcome) }
@@ -67,7 +70,7 @@ package final class RetentionRun {
         for listed in policy.byDispensability(files.filter { !gone.contains($0.file.path) }, now: now) {
             guard try isShortOfSpace() else { break }
             outcome.wasShortOfSpace = true
-            note(.init(listed: listed, cause: .minFree), now: now)
+            note(.init(listed: listed, cause: .minFree), present: present)
             try delete(.init(listed: listed, cause: .minFree), &outcome)
         }
         if try isShortOfSpace() { outcome.wasShortOfSpace = true }
@@ -95,9 +98,9 @@ package final class RetentionRun {
 
     private func isUploaded(_ listed: ListedFile) -> Bool { upload.map { listed.uploads.contains($0.marker) } ?? false }
 
-    private func note(_ deletion: ArchiveRetention.Deletion, now: Int64) {
+    private func note(_ deletion: ArchiveRetention.Deletion, present: Int64) {
         let entry = deletion.listed.entry
-        let time = min(entry.latest, now)
+        let time = min(entry.latest, present)
         if !entry.isCopy, deletion.cause != .minFree {
             state.expiredFrom = min(state.expiredFrom, entry.name.start)
             state.expiredUntil = max(state.expiredUntil, time)
