@@ -15,6 +15,8 @@ final class SampleStream: StreamSource, @unchecked Sendable {
         let writer: ArchiveWriter
         /// While it is down: where its copies end.
         var copiedUntil: RowMark?
+        /// The number of an earlier file that has no copy.
+        var uncopiedFile: Int?
         var hasLeft = false
     }
 
@@ -52,10 +54,11 @@ final class SampleStream: StreamSource, @unchecked Sendable {
     func wait(milliseconds: Int64) { lock.withLock { time += milliseconds } }
 
     /// Its copies lack the last rows of its open file. If that is all of them, nobody knows of the file.
-    func stop(_ node: String, uncopied rows: Int) {
+    func stop(_ node: String, uncopied rows: Int, uncopiedFile: Int? = nil) {
         lock.withLock {
             guard let end = nodes[node]?.archive.store.end(of: "flow"), nodes[node]?.copiedUntil == nil else { return }
             let isCopied = end.row > rows
+            nodes[node]?.uncopiedFile = uncopiedFile
             nodes[node]?.copiedUntil =
                 isCopied
                 ? end.at(row: end.row - rows) : RowMark(start: 0, number: end.number - 1, row: RowMark.endOfFile)
@@ -65,6 +68,7 @@ final class SampleStream: StreamSource, @unchecked Sendable {
     func start(_ node: String) {
         lock.withLock {
             nodes[node]?.copiedUntil = nil
+            nodes[node]?.uncopiedFile = nil
             nodes[node]?.hasLeft = false
         }
     }
@@ -99,7 +103,7 @@ final class SampleStream: StreamSource, @unchecked Sendable {
             try nodes.map { name, node in
                 let state: Lane.State = node.hasLeft ? .left : node.copiedUntil == nil ? .running : .down
                 let files = try node.archive.store.files().filter {
-                    $0.file.name.number <= node.copiedUntil?.number ?? .max
+                    $0.file.name.number <= node.copiedUntil?.number ?? .max && $0.file.name.number != node.uncopiedFile
                 }
                 let holders = files.map { Lane.Holder($0.entry, on: state == .running ? name : "copies") }
                 return Lane(node: name, state: state, createdAt: 0, holders: holders, reader: name)

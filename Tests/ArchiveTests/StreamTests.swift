@@ -103,6 +103,18 @@ struct StreamTests {
         #expect(slow.received.numbers == all)
     }
 
+    @Test func `a file without a copy is awaited, although its node's later files have copies`() throws {
+        defer { hub.stop() }
+        let numbers = try source.publish(200, on: "b")
+        source.stop("b", uncopied: 0, uncopiedFile: 2)
+        let client = try StreamClient(hub, offset: "earliest")
+        try #require(client.read { !$0.caughtUpAfter.isEmpty })
+        source.start("b")
+        let later = try source.publish(1, on: "b")
+        #expect(client.read { $0.numbers.last == later.last })
+        #expect(client.received.numbers == numbers + later)
+    }
+
     @Test(arguments: [6, 0])
     func `the rest of a node that was down comes late, to those that lack it`(copied: Int) throws {
         defer { hub.stop() }

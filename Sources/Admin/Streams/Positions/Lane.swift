@@ -38,6 +38,8 @@ package struct Lane: Sendable, Equatable {
     /// The numbers of the files since then follow each other. Earlier files are from a data directory or an archive's folder
     /// that has been replaced.
     private let numberedSince: Int64
+    /// Of a node that is down: the last file in its last report.
+    private var lastReported = RowMark.beginning
 
     /// - Parameters:
     ///   - createdAt: when the node's data directory was created.
@@ -65,6 +67,7 @@ package struct Lane: Sendable, Equatable {
         }
         numberedSince = restarts.reduce(directoryStart) { max($0, $1.1.start.start) }
         files = files.sorted { precedes($0.start, $1.start) }
+        lastReported = unreachable.map { RowMark($0.name, row: 0) }.max(by: precedes) ?? .beginning
     }
 
     /// Whether the numbers have begun again between two files. A file's first row can be a moment older than its predecessor's.
@@ -124,6 +127,14 @@ package struct Lane: Sendable, Equatable {
         let isNewDirectory = key(mark).0 != .max && next.number <= 1
         let lastMissing = next.row == 0 ? next.number - 1 : next.number
         return !mark.isAtEndOfFile || lastMissing != (isNewDirectory ? 0 : mark.number)
+    }
+
+    /// Whether a node that is down may have files after the mark that it has neither reported nor had copied. Files are not
+    /// copied in order, so a later one may have a copy.
+    func mayHideFiles(after mark: RowMark) -> Bool {
+        guard let next = file(after: mark)?.start else { return state != .running }
+        return state == .down && precedes(lastReported, next) && !isInSameFile(mark, next)
+            && lacksFiles(between: mark, and: next)
     }
 
     // MARK: Marks

@@ -67,10 +67,8 @@ final class LaneReader {
 
     private func scanNextFile(_ scans: Scans, gaps: inout [StreamGap]) throws(LaneFailure) {
         while needsScan {
-            let next = lane.file(after: mark)
-            // A node may have begun files after its last report, of which nobody has a copy.
-            if next == nil, lane.state != .running { return block() }
-            guard let file = next, !lane.precedes(limit, file.start) else {
+            if lane.mayHideFiles(after: mark) { return block() }
+            guard let file = lane.file(after: mark), !lane.precedes(limit, file.start) else {
                 try skip(to: limit, scans, gaps: &gaps)
                 continue
             }
