@@ -68,5 +68,6 @@ LC_ALL=C sed -i 's|/etc/ld\.so\.preload|\x00etc/ld.so.preload|g' "$lib/loader/sl
 chmod 755 "$lib/loader/sluice"
 
 # As in the checkout, so that `bin/sluice start` finds the sample configuration, and the manual the files that it links.
-cp -R --parents --no-preserve=mode sluice.yaml rules/*.yaml README*.md CHANGELOG.md CONTRIBUTING.md LICENSE docs examples/*.py \
+cp -R --parents --no-preserve=mode sluice.yaml rules/*.yaml CHANGELOG.md CONTRIBUTING.md LICENSE docs examples/*.py \
     packaging/{compose/*,image/sluice.yaml,kubernetes,prometheus,sluice.service} "$top/"
+cp --no-preserve=mode packaging/tarball/README*.md "$top/"
