@@ -1,4 +1,4 @@
-"""The READMEs' first rule and its request."""
+"""The READMEs' first rule and its request, and the tarball's own READMEs."""
 
 import re
 import select
@@ -7,7 +7,9 @@ import subprocess
 import sys
 from urllib.parse import urldefrag
 
-from support.broker import ROOT, free_port
+import pytest
+
+from support.broker import ROOT, free_port, run_sluice
 from support.cluster import rule_ids
 from support.markdown import converted, links
 from support.waiting import HANG_TIMEOUT, wait_for
@@ -44,3 +46,15 @@ def test_the_request_arrives_when_the_receiver_runs(sluice):
             assert receiver.stdout.readline().strip() == printed
         finally:
             receiver.terminate()
+
+
+@pytest.mark.parametrize("name", ["packaging/tarball/README.md", "packaging/tarball/README.zh-CN.md"])
+def test_the_tarballs_readme_begins_with_the_program_and_names_what_exists(name: str) -> None:
+    text = (ROOT / name).read_text()
+    assert blocks(name, "sh")[0] == "bin/sluice start\n"
+    pages, commands = re.findall(r"`(docs/\S+\.md)`", text), re.findall(r"`bin/sluice ([^`]+)`", text)
+    assert pages and commands
+    assert [page for page in pages if not (ROOT / page).exists()] == []
+    for command in commands:
+        words = command.removesuffix(" --help").removesuffix(" rules").split()
+        assert f"USAGE: sluice {' '.join(words)}" in run_sluice(*words, "--help").stdout
