@@ -5,17 +5,20 @@ import gzip
 import hmac
 import json
 import re
+import shlex
+import subprocess
 
 from support.broker import ROOT
 from support.http_receiver import FlaskReceiver
 from support.stored_secrets import set_secret
-from support.waiting import wait_for
+from support.waiting import HANG_TIMEOUT, wait_for
 
 SECRET = "whsec_" + base64.b64encode(bytes(range(32))).decode()
+PAGES = ("guide/webhooks.md", "guide/webhook-recipes.md", "reference/sinks.md")
 
 
 def block(heading: str, language: str) -> str:
-    page = "".join((ROOT / "docs/guide" / name).read_text() for name in ("webhooks.md", "webhook-recipes.md"))
+    page = "".join((ROOT / "docs" / name).read_text() for name in PAGES)
     return re.search(rf"# {re.escape(heading)}\n.*?```{language}\n(.*?)```", page, re.S)[1]
 
 
@@ -29,7 +32,8 @@ def test_the_receiver_verifies_rows_that_waited_for_it(sluice, client, flask_rec
     monkeypatch.setenv("WEBHOOK_SECRET", SECRET)
     module = {"__name__": "receiver"}
     exec(block("Receive, verify and deduplicate", "python"), module)
-    broker = sluice(rules={"orders.yaml": block("Send signed rows", "yaml")}, env={"SHOP_URL": flask_receiver.url})
+    rules = block("Send signed rows", "yaml").replace("http://127.0.0.1:5000", flask_receiver.url)
+    broker = sluice(rules={"orders.yaml": rules})
     set_secret(broker, "WEBHOOK_SECRET", SECRET + "\n")
     client(broker, "c1").publish_all(
         "shop/orders", [json.dumps({"item": item}).encode() for item in ("茶", "", "rice")], 1
@@ -39,18 +43,24 @@ def test_the_receiver_verifies_rows_that_waited_for_it(sluice, client, flask_rec
     assert [(group["cause"], group["response"]) for group in broker.ask("dlq list")] == [
         ("HTTP 422", "the item is missing")
     ]
-    assert broker.ctl_json("dlq", "replay", "--sink", "http:orders", "--cause", "422", "--dry-run")["replayed"] == 1
-    assert "204" in broker.ctl("sinks", "test", "http:orders", "--row", '{"clientid":"c1","item":"tea"}').stdout
+    dry_run = shlex.split(block("Replay", "sh").splitlines()[0])
+    assert broker.ctl_json(*dry_run[2:])["replayed"] == 1
+
+    publish, deliveries = map(shlex.split, block("Receive, verify and deduplicate", "sh").splitlines())
+    subprocess.run([*publish, "-p", str(broker.port)], check=True, timeout=HANG_TIMEOUT)
+    wait_for(lambda: [row["item"] for row in module["orders"].values()] == ["茶", "rice", "tea"], what="a third order")
+    assert "204" in broker.ctl(*deliveries[2:]).stdout
 
 
-def test_an_error_inside_a_200_is_retried(sluice, client, faulty_receiver):
-    bodies = [b'{"errcode":130101}', b"{}", b'{"errcode":0}']
-    robot = faulty_receiver(lambda request, number: (200, {}, bodies[number]))
-    broker = recipe(sluice, client, "Errors inside a 200", ROBOT_URL=robot.url + "/robot/send?access_token=abc")
-    wait_for(lambda: broker.sink("http:robot~1")["success"] == 1, 15, "the third attempt")
-    assert [(r.path, r.json["text"]["content"]) for r in robot.seen] == [
-        ("/robot/send?access_token=abc", "温度告警：oven 61 °C")
-    ] * 3
+def test_an_error_inside_a_200_is_retried_unless_the_row_causes_it(sluice, client, faulty_receiver):
+    bodies = [b'{"ok":false,"error":"invalid_token"}', b"{}", b'{"ok":true}', b'{"ok":false,"error":"invalid_text"}']
+    chat = faulty_receiver(lambda request, number: (200, {}, bodies[number]))
+    broker = recipe(sluice, client, "Errors inside a 200", count=2, CHAT_URL=chat.url + "/send?access_token=abc")
+    letters = wait_for(lambda: broker.ask("dlq list"), what="the second row's dead letter")
+    assert [(group["cause"], group["count"]) for group in letters] == [("HTTP 200", 1)]
+    assert [(r.path, r.json["text"]) for r in chat.seen] == [
+        ("/send?access_token=abc", f"oven is at {temp} °C") for temp in (61, 61, 61, 62)
+    ]
 
 
 def test_a_rule_signs_the_payload(sluice, client, faulty_receiver):
