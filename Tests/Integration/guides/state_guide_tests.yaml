@@ -112,7 +112,9 @@ hourly:
         payload: {readings: [{ts: 1767225720000, temp: 7}, {ts: 1767225780000, temp: null}]}
     until: 25h
     expect:
-      published: [{at: 1h2s, payload: "4.0 in revision 0"}, {at: 24h2s, payload: "5.5 in revision 1"}]
+      published:
+        - {at: 1h2s, payload: "1767225600000: 4.0 in revision 0"}
+        - {at: 24h2s, payload: "1767225600000: 5.5 in revision 1"}
 jump:
   - inputs:
       - {topic: plant/oven, clientid: gateway, payload: {temp: 25}}

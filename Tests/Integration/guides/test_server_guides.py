@@ -26,7 +26,7 @@ EXPIRY = 0x02
 
 
 def blocks(page, language, heading=None):
-    text = (ROOT / f"docs/guide/{page}.md").read_text()
+    text = (ROOT / f"docs/{page}.md").read_text()
     if heading:
         text = text.split(f"\n{heading}\n")[1].split("\n## ")[0]
     return re.findall(rf"```{language}\n(.*?)```", text, re.S)
@@ -44,23 +44,23 @@ def run(commands, broker):
     return outputs
 
 
-def database_example(heading, server, number=0):
-    return re.sub(r"127\.0\.0\.1:\d+", f"127.0.0.1:{server.port}", blocks("databases", "yaml", heading)[number])
+def database_example(heading, server, page="guide/databases"):
+    return re.sub(r"127\.0\.0\.1:\d+", f"127.0.0.1:{server.port}", blocks(page, "yaml", heading)[0])
 
 
 def store_first_rows(sluice, heading, server):
-    for statement in blocks("databases", "sql", heading):
+    for statement in blocks("guide/databases", "sql", heading):
         server.sql(statement)
     broker = sluice(rules={"readings.yaml": database_example(heading, server)})
     set_secret(broker, "DATABASE_PASSWORD", server.environment["DATABASE_PASSWORD"])
-    assert re.search(r"[12] passed, 0 failed", run(blocks("databases", "sh")[0], broker)[0])
+    assert re.search(r"[12] passed, 0 failed", run(blocks("guide/databases", "sh")[0], broker)[0])
     return broker
 
 
 def shown_dead_letter(broker):
     letters(broker, 1)
     wait_for_counters(broker, "readings", success=1)
-    deliveries, letter = run(blocks("databases", "sh")[1], broker)
+    deliveries, letter = run(blocks("guide/databases", "sh")[1], broker)
     assert "delivered" in deliveries
     return letter
 
@@ -86,13 +86,14 @@ def test_redis(sluice, closing):
     reader = closing(server.client())
     assert reader.hget("device:oven", "temp") == b"warm"
 
-    broker = sluice(rules={"history.yaml": database_example("## Redis", server, 1)})
+    history = database_example("### Running a command once", server, "reference/servers")
+    broker = sluice(rules={"history.yaml": history})
     set_secret(broker, "DATABASE_PASSWORD", server.environment["DATABASE_PASSWORD"])
-    run(blocks("databases", "sh")[0].splitlines()[1], broker)
+    run(blocks("guide/databases", "sh")[0].splitlines()[1], broker)
     wait_for_counters(broker, "history", success=1)
     # The same delivery, as after a crash.
     (marker,) = reader.keys("seen:*")
-    script = yaml.safe_load(database_example("## Redis", server, 1))["rules"]["history"]["actions"][0]["redis"]
+    script = yaml.safe_load(history)["rules"]["history"]["actions"][0]["redis"]
     reader.eval(script["command_template"][1], 2, "history:oven", marker, "again")
     assert reader.lrange("history:oven", 0, -1) == [b'{"temp": 21.5}']
 
@@ -102,7 +103,7 @@ def test_influxdb(sluice, closing):
     broker = store_first_rows(sluice, "## InfluxDB", server)
     assert "no field has a value" in shown_dead_letter(broker)
     assert [(point["tags"], point["fields"]) for point in server.points()] == [({"device": "oven"}, {"temp": 21.5})]
-    run(blocks("databases", "sh")[0].splitlines()[2].replace("warm", "22.5"), broker)
+    run(blocks("guide/databases", "sh")[0].splitlines()[2].replace("warm", "22.5"), broker)
     wait_for_counters(broker, "readings", success=2)
     assert server.points()[-1]["fields"] == {"temp": 22.5}
 
@@ -111,13 +112,13 @@ def test_kafka(sluice, closing, certificates):
     server = closing(MockKafka(brokers=1))
     server.create("telemetry")
     gate = closing(KafkaGate(server, "kafka-password", server_context(certificates)))
-    rules, security = blocks("kafka", "yaml")
+    rules, security = blocks("guide/kafka", "yaml")
     security = security.replace("certs/kafka-ca.pem", str(certificates / "ca.pem"))
     for count, (address, more) in enumerate([(server.hosts, ""), (f"127.0.0.1:{gate.port}", security)], 1):
         text = rules.replace("127.0.0.1:9092", address) + more
         broker = sluice(rules={"r.yaml": text})
         set_secret(broker, "KAFKA_PASSWORD", "kafka-password")
-        assert "1 passed" in run(blocks("kafka", "sh")[0], broker)[0]
+        assert "1 passed" in run(blocks("guide/kafka", "sh")[0], broker)[0]
         wait_for_counters(broker, "telemetry", success=1)
         records = [(record.key, json.loads(record.value)) for record in server.records("telemetry")]
         assert records == [(b"oven", {"device": "oven", "temp": 21.5})] * count
@@ -125,7 +126,7 @@ def test_kafka(sluice, closing, certificates):
 
 def bridge_example(number, central):
     return {
-        "r.yaml": blocks("mqtt-bridge", "yaml")[number].replace(
+        "r.yaml": blocks("guide/mqtt-bridge", "yaml")[number].replace(
             "mqtts://central.example.com", f"127.0.0.1:{central.port}"
         )
     }
@@ -141,7 +142,7 @@ def test_mqtt_bridge(sluice, client, closing):
     device.subscribe("command/#", qos=2, options=RETAIN_AS_PUBLISHED)
     assert operator.message().payload == b"online"
     wait_for(lambda: broker.ask("sources list")[0]["status"] == "connected")
-    tests, _, sources = run(blocks("mqtt-bridge", "sh")[0], broker)
+    tests, _, sources = run(blocks("guide/mqtt-bridge", "sh")[0], broker)
     assert "2 passed" in tests
     assert "mqtt:commands, status=connected" in sources
     assert operator.message().payload == b"21.5"
@@ -181,7 +182,7 @@ def test_the_settings_for_aws_and_azure_load(tmp_path, certificates):
     (tmp_path / "certs").mkdir()
     for suffix in ("pem", "key"):
         shutil.copy(certificates / f"client.{suffix}", tmp_path / f"certs/site1.{suffix}")
-    aws, azure = blocks("mqtt-bridge", "yaml")[2:]
+    aws, azure = blocks("reference/cloud-brokers", "yaml")
     websocket = azure.replace("mqtts://example.azure-devices.net", "wss://example.azure-devices.net/$iothub/websocket")
     for text in (aws, azure, websocket):
         (tmp_path / "r.yaml").write_text(text)
