@@ -80,6 +80,11 @@ cluster-up: current-build ## start three cores and a replicant on loopback (MQTT
 cluster-down: ## stop them; their data stays in .cluster/
 	@scripts/cluster.sh down
 
+.PHONY: help-desk
+help-desk: current-build ## start the example of examples/help-desk on loopback
+	@scripts/setup.sh help-desk
+	@exec examples/help-desk/run.sh
+
 .PHONY: clean
 clean: ## remove the builds and the tests' tools; a broker's data stays
 	rm -rf .build .build-* $(VENV)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs ruff on Python files, mypy on those that are not tests, shellcheck on shell scripts,
-# and eslint and tsc on the dashboard.
+# and eslint and tsc on the dashboard and the examples.
 # Skips the files in scripts/lint-exempt.txt.
 #   scripts/lint.sh .venv
 set -euo pipefail
@@ -20,6 +20,7 @@ mapfile -t shell < <(files '*.sh')
 MYPYPATH=Tests/Integration "$tools/mypy" --strict --allow-untyped-calls --follow-imports=silent \
     --cache-dir .build-cache/mypy "${typed[@]}"
 shellcheck "${shell[@]}"
-NODE_PATH=/usr/share/nodejs eslint -f unix Dashboard
+NODE_PATH=/usr/share/nodejs eslint -f unix Dashboard examples/*/*.js
 tsc -p Dashboard/jsconfig.json
-echo "lint: ${#python[@]} Python files (${#typed[@]} type-checked), ${#shell[@]} shell scripts and the dashboard pass"
+tsc -p examples/jsconfig.json
+echo "lint: ${#python[@]} Python files (${#typed[@]} type-checked), ${#shell[@]} shell scripts and the JavaScript pass"

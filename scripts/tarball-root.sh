@@ -69,5 +69,6 @@ chmod 755 "$lib/loader/sluice"
 
 # As in the checkout, so that `bin/sluice start` finds the sample configuration, and the manual the files that it links.
 cp -R --parents --no-preserve=mode sluice.yaml rules/*.yaml CHANGELOG.md CONTRIBUTING.md LICENSE docs examples/*.py \
-    packaging/{compose/*,image/sluice.yaml,kubernetes,prometheus,sluice.service} "$top/"
+    examples/help-desk/*.{js,md,py,sh,txt,yaml} packaging/{compose/*,image/sluice.yaml,kubernetes,prometheus,sluice.service} "$top/"
+chmod 755 "$top/examples/help-desk/run.sh"
 cp --no-preserve=mode packaging/tarball/README*.md "$top/"

@@ -6,7 +6,7 @@ SYSTEM_PYTHON ?= $(if $(wildcard /etc/debian_version),/usr/bin/python3,python3)
 PIP_INSTALL := -m pip install --quiet --disable-pip-version-check
 
 # What `make test` needs.
-$(VENV)/base: Tests/Integration/requirements-smoke.txt
+$(VENV)/base: Tests/Integration/requirements-smoke.txt examples/help-desk/requirements.txt
 	@scripts/setup.sh test
 	$(SYSTEM_PYTHON) -m venv --clear $(VENV)
 	timeout 600 $(PYTHON) $(PIP_INSTALL) -r $<
