@@ -61,7 +61,8 @@ struct Recovery {
                         + "\(cores.joined(separator: ", "))\n"
                         + "Session log: \(line)\n"
                         + "Next: if several cores survive, recover the one with the highest term, then index. "
-                        + "If the two logs disagree, the session log decides for messages, the first line for rules and users.\n",
+                        + "If one node is ahead in the first line and another in the session log, choose the first to keep "
+                        + "the latest rules and users, or the second to keep the latest messages.\n",
                     .object([
                         "node": .string(name), "term": .integer(Int(found.term)), "index": .integer(Int(found.index)),
                         "epoch": .integer(Int(found.epoch)), "cores": .array(cores.map { .string($0) }),

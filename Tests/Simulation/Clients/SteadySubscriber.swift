@@ -114,7 +114,7 @@ final class SteadySubscriber: SimulatedClient {
             && world.readiness.hasStored(on: node, after: world.now - 3000)
     }
 
-    /// Only the publisher's node has the messages of an outage, and a join has 2 s to link. [docs/guide/durability.md]
+    /// Only the publisher's node has the messages of an outage, and a join has 2 s to link. [docs/reference/guarantees.md]
     private func metRestart(_ sent: Stream.Message, _ acknowledgement: Stream.Acknowledgement, on node: SimulatedNode)
         -> Bool
     {

@@ -112,7 +112,7 @@ final class Device: SimulatedClient {
         // Its node has been fenced without its knowledge, and another has published the will.
         guard !arrivedWills.contains(number) else { return comeBack() }
         guard !isPersistent else { return }
-        // The exceptions of docs/guide/durability.md.
+        // The exceptions of docs/reference/guarantees.md.
         world.after(2000) { [self] in
             let isFull = world.faults.wasActive([.fullDisk], during: vanishedAt - 2000...world.now)
             let hasFailedOnlyDisk =

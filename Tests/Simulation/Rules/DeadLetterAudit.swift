@@ -69,7 +69,7 @@ final class DeadLetterAudit {
         let versions = world.rows.books(since: row).map { $0.webhook(for: row.receiver) }
         guard row.receiver < RuleBook.receivers else { return false }
         if versions.contains(nil) { return true }
-        // A node that has missed edits cannot follow the URL of a webhook without a name. [docs/guide/webhooks.md]
+        // A node that has missed edits cannot follow the URL of a webhook without a name. [docs/reference/sinks.md]
         return !letter.isShared && Set(versions.compactMap { $0?.isNamed == false ? $0?.url : nil }).count > 1
     }
 

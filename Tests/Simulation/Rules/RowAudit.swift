@@ -29,7 +29,7 @@ final class RowAudit {
     private var books: [RuleBook] = []
     /// Acknowledged while their action was enabled, in that order.
     private var owed: [Row] = []
-    /// Lost with a disk, as docs/guide/durability.md says.
+    /// Lost with a disk, as docs/reference/guarantees.md says.
     private var abandoned: Set<Row> = []
     private var bursts: [(numbers: Range<Int>, period: ClosedRange<Int64>)] = []
     /// The pairs of a node and a receiver whose last answer was a refusal.

@@ -3,7 +3,7 @@ import RowQueue
 
 /// The arrivals of the rows: those of a key come in order, and a QoS 2 message has one delivery id.
 ///
-/// The only exceptions to the order are those of docs/guide/durability.md: a dead letter that is replayed, and a row in a
+/// The only exceptions to the order are those of docs/reference/guarantees.md: a dead letter that is replayed, and a row in a
 /// node's own buffer, which is ordered only among the rows of that node.
 final class RowOrder {
     private struct Arrival {
@@ -38,7 +38,7 @@ final class RowOrder {
         {
             return
         }
-        // A second node has made the row for its own buffer, after an edit of the address. [docs/guide/durability.md]
+        // A second node has made the row for its own buffer, after an edit of the address. [docs/reference/guarantees.md]
         let urls = world.rows.books(since: row).compactMap { $0.webhook(for: row.receiver)?.url }
         if message.hasMoved, first.buffer != nil || !frame.place.isShared, Set(urls).count > 1 { return }
         world.report(
