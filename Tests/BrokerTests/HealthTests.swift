@@ -41,6 +41,17 @@ struct HealthTests {
         #expect(reason(node) == "working")
     }
 
+    @Test func `an action and its rule give the receiver's error by itself`() {
+        var action = ActionFacts()
+        action.outage = "HTTP status 503"
+        var rule = RuleFacts()
+        rule.sinks = ["http:a"]
+        let verdict = Health.ofAction("http:a", ClusterFacts(["n1": action]))
+        #expect(verdict.detail == "HTTP status 503")
+        #expect(Health.ofRule("a", ClusterFacts(["n1": rule]), actions: ["http:a": verdict]).detail == verdict.detail)
+        #expect(Health.ofAction("http:a", ClusterFacts(["n1": ActionFacts()])).detail == nil)
+    }
+
     @Test func `one failure among successes degrades for the quiet period`() {
         var node = Node()
         node.at(1, successes: 9, failures: 1)

@@ -1,3 +1,4 @@
+import Archive
 import Broker
 import RuleEngine
 import Sinks
@@ -24,6 +25,8 @@ package struct Overview: ControlMessage {
     /// They never have the rows that only one of the `missing_nodes` stores.
     package var isBacklogKnown: Bool
     package var archives: [ArchiveEntry]
+    /// The archives that clients may subscribe to.
+    package var streams: [StreamEntry]
     /// The active ones, at most 100.
     package var alarms: [AlarmRecord]
     package var nodes: [Node]
@@ -33,6 +36,13 @@ package struct Overview: ControlMessage {
         /// Such as `30d, 1GB`; empty without a limit.
         package var retention: String
         /// The filters of the messages that it records.
+        package var topics: [String]
+    }
+
+    package struct StreamEntry: ControlMessage {
+        /// As in `$stream/<name>`.
+        package var name: String
+        /// The filters of the messages that it has.
         package var topics: [String]
     }
 
@@ -113,8 +123,9 @@ package enum OverviewOperations {
             connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: total?.rows ?? sum(\.queued),
             oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: total?.deadLetters ?? sum(\.deadLetters),
             isBacklogKnown: hasLeader && hasSenders && !lacksShare,
-            archives: archives(plane), alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)),
-            nodes: parts.map(\.node))
+            archives: archives(plane),
+            streams: plane.rules.active.streams.map { .init(name: $0.name, topics: $0.topics) },
+            alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)), nodes: parts.map(\.node))
     }
 
     private static let part = ControlOperation<Empty, Part>.query("node.overview") { plane, caller, none in

@@ -91,7 +91,8 @@ private struct ActionVerdict {
                 cluster.all.contains(where: \.isRunning) ? ", and another node sends those that are replicated" : ""
             return fullBuffer(node)
                 ?? Health(
-                    .cannotStart, "\(cause.asSentence) Its rows are queued\(others).", next: Health.provideMissingValue)
+                    .cannotStart, "\(cause.asSentence) Its rows are queued\(others).", detail: cause,
+                    next: Health.provideMissingValue)
         }
         guard node.isRunning else {
             return Health(
@@ -103,17 +104,20 @@ private struct ActionVerdict {
         if let full = fullBuffer(node) { return full }
         if let outage = node.outage {
             return Health(
-                .deliveriesFailing, "Deliveries are failing: \(outage).",
+                .deliveriesFailing, "Deliveries are failing: \(outage).", detail: outage,
                 next: "Fix the receiver or the action's settings: \(show)")
         }
         let alarms = Alarms.actions
         if let refusals = node.problems[alarms.rowsRefused.name] {
-            return Health(.deliveriesFailing, refusals.asSentence, next: "Read the last refusal: \(show)")
+            return Health(
+                .deliveriesFailing, refusals.asSentence, detail: cause, next: "Read the last refusal: \(show)")
         }
         let nonBlocking = [alarms.rowsLost.name, alarms.repliesFailed.name, alarms.rowsUnaffected.name]
         let blocking = node.problems.filter { !nonBlocking.contains($0.key) }
         if let blocked = blocking.min(by: { $0.key < $1.key }) {
-            return Health(.rowsBlocked, blocked.value.asSentence, next: "Check the failing requests: \(show)")
+            return Health(
+                .rowsBlocked, blocked.value.asSentence, detail: node.lastError,
+                next: "Check the failing requests: \(show)")
         }
         if let replies = node.problems[alarms.repliesFailed.name] {
             return Health(.repliesFailing, replies.asSentence, next: "Check the counters of its replies: \(show)")
@@ -124,7 +128,7 @@ private struct ActionVerdict {
         if node.isRetrying {
             return Health(
                 .retrying, "Rows are waiting for a retry" + (node.lastError.map { ": \($0)." } ?? "."),
-                next: "If this lasts, check the receiver: \(show)")
+                detail: node.lastError, next: "If this lasts, check the receiver: \(show)")
         }
         return lag(node)
     }
@@ -169,7 +173,7 @@ private struct ActionVerdict {
             .bufferFull,
             "The buffer is full, so " + (isDropping ? "rows are dropped" : "publishers are paused")
                 + (node.outage.map { ": \($0)." } ?? "."),
-            next: "Fix or speed up the receiver, or raise buffer.max_bytes: \(show)")
+            detail: node.outage, next: "Fix or speed up the receiver, or raise buffer.max_bytes: \(show)")
     }
 
     private func problem(_ trend: Trend) -> Health? {
@@ -179,7 +183,7 @@ private struct ActionVerdict {
         case .failing:
             return Health(
                 .deliveriesFailing, "The latest rows have all failed" + (cause.map { ": \($0)." } ?? "."),
-                next: "Fix the receiver or the action's settings: \(show)")
+                detail: cause, next: "Fix the receiver or the action's settings: \(show)")
         case .mixed(let failures):
             lost += failures
             if let cause { causes.append(cause) }
@@ -190,7 +194,7 @@ private struct ActionVerdict {
             .rowsLost,
             "\(lost) recent \(lost == 1 ? "row was" : "rows were") not delivered"
                 + (causes.isEmpty ? "." : ": \(causes.joined(separator: "; "))."),
-            next: "Check the failed and dropped rows: \(show)")
+            detail: causes.last, next: "Check the failed and dropped rows: \(show)")
     }
 
     private var unknownBacklog: Health? {

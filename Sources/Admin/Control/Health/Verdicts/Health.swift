@@ -20,6 +20,8 @@ package struct Health: ControlMessage, Equatable {
     package var reason: String
     /// The cause, in sentences.
     package var message: String
+    /// The error behind the cause, such as `HTTP status 503`, for a surface that words the rest in another language.
+    package var detail: String?
     /// The next step; null if there is nothing to do.
     @Nullable package var next: String?
     /// In a cluster, the nodes that have the problem, if it belongs to particular nodes.
@@ -35,10 +37,11 @@ package struct Health: ControlMessage, Equatable {
         return remarks.compactMap { $0 }.reduce(message) { $0.replacing(" " + $1, with: "") }
     }
 
-    package init(_ reason: HealthReason, _ message: String, next: String? = nil) {
+    package init(_ reason: HealthReason, _ message: String, detail: String? = nil, next: String? = nil) {
         state = reason.state
         self.reason = reason.rawValue
         self.message = ShortForm.naming(message)
+        self.detail = detail
         self.next = next
     }
 

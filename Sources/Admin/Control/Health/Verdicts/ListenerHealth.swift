@@ -42,7 +42,7 @@ extension Health {
     package static func ofListener(_ id: String, _ cluster: ClusterFacts<ListenerFacts>) -> Health {
         let problem = worst(on: cluster) { $0.problem(id) }
         let validity = cluster.all.compactMap(\.certificateExpiresAt).min().map {
-            " Its certificate is valid until \(Timestamp.rfc3339(milliseconds: Int64($0) * 1000).prefix(10))."
+            " Its own certificate is valid until \(Timestamp.rfc3339(milliseconds: Int64($0) * 1000).prefix(10))."
         }
         return (problem ?? Health(.working, "It is listening, and has room for connections." + (validity ?? "")))
             .lacking(cluster.missingNodes)
@@ -67,7 +67,7 @@ extension ListenerFacts {
     private var refusal: Health? {
         if let socketError {
             return Health(
-                .cannotListen, "Its socket cannot be opened: \(socketError).",
+                .cannotListen, "Its socket cannot be opened: \(socketError).", detail: socketError,
                 next: "Free the address; the node tries again every second.")
         }
         return closedBy.map {

@@ -102,7 +102,7 @@ private struct RuleVerdict {
     private func problem(_ node: RuleFacts) -> Health? {
         let next = Health.provideMissingValue
         if let failure = node.loadFailure {
-            return Health(.cannotRun, "The rule cannot run: \(failure).", next: next)
+            return Health(.cannotRun, "The rule cannot run: \(failure).", detail: failure, next: next)
         }
         guard node.isEnabled else { return nil }
         if let action = node.missingActions.first {
@@ -116,7 +116,7 @@ private struct RuleVerdict {
         }
         if let problem = node.sourceProblem {
             return Health(
-                .sourceDisconnected, "A source of the rule is disconnected: \(problem).",
+                .sourceDisconnected, "A source of the rule is disconnected: \(problem).", detail: problem,
                 next: "Check the remote broker and the connector: sluice ctl sources list")
         }
         return node.problems.first.map { Health(.ruleWarning, $0.asSentence, next: "Correct the definition: \(show)") }
@@ -133,10 +133,12 @@ private struct RuleVerdict {
         let cause = step.error.map { " The last error is \($0)." } ?? ""
         let next = "Read the last error, and correct the rule or its input: \(show)"
         switch step.trend {
-        case .failing: return Health(failing, "\(subject) has failed for all of its latest inputs.\(cause)", next: next)
+        case .failing:
+            return Health(
+                failing, "\(subject) has failed for all of its latest inputs.\(cause)", detail: step.error, next: next)
         case .mixed(let count):
             let inputs = count == 1 ? "1 recent input" : "\(count) recent inputs"
-            return Health(degraded, "\(subject) has failed for \(inputs).\(cause)", next: next)
+            return Health(degraded, "\(subject) has failed for \(inputs).\(cause)", detail: step.error, next: next)
         case .untried, .succeeding, .unconfirmed: return nil
         }
     }
@@ -153,7 +155,7 @@ private struct RuleVerdict {
         }
         var verdict = Health(
             reason, "The action \(action.id) is \(action.health.state.rawValue). \(action.health.cause)",
-            next: action.health.next)
+            detail: action.health.detail, next: action.health.next)
         verdict.nodes = action.health.nodes
         return verdict
     }
