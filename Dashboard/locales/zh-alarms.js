@@ -100,7 +100,7 @@ export default {
   title_rule_removed: "已删除的规则仍有未投递的记录",
   rule_failing: "该规则多次执行出错，或其状态拒绝了输入。请在规则页面查看最近一次错误。",
   title_rule_failing: "有规则执行出错",
-  payloads_invalid: "多条消息的 Payload 不符合声明的格式或验证规则，或者无法转换。请在“主题”页面的“Payload 格式”中查看最近的错误。",
+  payloads_invalid: "多条消息的 Payload 不符合声明的格式或验证规则，或者无法转换。请在“主题”页面查看最近的错误。",
   title_payloads_invalid: "大量 Payload 无效",
   rules_drift: "某个节点的规则文件与生效的规则或其他节点的文件不一致。请使各节点的文件保持一致。",
   title_rules_drift: "各节点的规则文件不一致",

@@ -5,7 +5,6 @@ enum GeneratedFiles {
     static let command = "make alarms-page"
 
     private static let notice = "Generated from Sources/Base/Problems/Catalogue by `\(command)`."
-    private static let marks = [1: "¹", 5: "⁵", 10: "¹⁰"]
 
     /// By their paths in the repository.
     /// - Parameter guide: the text of the manual's page, of which only the table is generated.
@@ -30,7 +29,7 @@ enum GeneratedFiles {
 
     private static func row(_ kind: AlarmKind) -> String {
         let subject = kind.subject.map { $0.separator + placeholder($0) } ?? ""
-        let end = kind.quietMinutes.map { marks[$0] ?? "It ends \($0) minutes after the last occurrence." }
+        let end = kind.quietMinutes.map { "(\($0) min)" }
         let meaning = [kind.meaning.english, end].compactMap { $0 }.joined(separator: " ")
         return "| `\(kind.name)\(subject)` | \(kind.severity.rawValue) | \(meaning) |"
     }
@@ -39,7 +38,7 @@ enum GeneratedFiles {
         switch subject {
         case .node: "<node>"
         case .accessEntry: "…"
-        case .certificateUser: "<user>"
+        case .certificateUser: "<owner>"
         case .client: "<clientid>"
         case .archive: "<name>"
         case .action, .removedAction: "<action>"

@@ -123,8 +123,7 @@ extension Alarms {
             "rows_lost", .warning, .actions, about: .action,
             title: ("Rows were not delivered", "有数据未能投递"),
             meaning: (
-                "The buffer has overflowed, or rows have expired, could not be rendered or were refused. "
-                    + "Failed rows are dead letters.",
+                "A full buffer has dropped rows, or expired, invalid or refused rows have become dead letters.",
                 "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。"
             ),
             quietMinutes: 1,
@@ -140,7 +139,7 @@ extension Alarms {
             "rows_unaffected", .warning, .actions, about: .action,
             title: ("Many rows have no effect", "许多记录没有产生效果"),
             meaning: (
-                "Within a minute, at least ten rows and a tenth of all have had [no "
+                "Within a minute, 10% of the rows (and at least ten) have had [no "
                     + "effect](../reference/servers.md#rows-without-effect) in the database. Check the statement, "
                     + "or set `allow_unaffected`.",
                 "许多记录被数据库跳过或覆盖。请检查键（不应包含写入时间）和语句的条件；如果这是预期行为，请设置 allow_unaffected。"

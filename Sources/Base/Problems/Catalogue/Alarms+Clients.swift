@@ -98,7 +98,7 @@ extension Alarms {
             "sessions_dropping", .warning, .alarms,
             title: ("Many sessions are dropping messages", "大量会话正在丢弃消息"),
             meaning: (
-                "More than 20 sessions on a node drop messages. This alarm stands for the rest.",
+                "More than 20 sessions on a node drop messages. The first 20 have their own alarms.",
                 "还有更多会话在丢弃消息。请检查这些客户端，或调高消息中指出的设置。"
             ),
             quietMinutes: 1
@@ -113,7 +113,7 @@ extension Alarms {
             "publisher_denied", .warning, .alarms, about: .client,
             title: ("A client's messages are all denied", "有客户端的消息全部被拒绝"),
             meaning: (
-                "Access rules [deny every message](listeners.md#refusals) of a client. It ends at once when one is allowed.",
+                "Access rules [deny every message](listeners.md#refusals) of a client. An allowed message ends the alarm.",
                 "访问规则拒绝了该客户端的每条消息。请更正设备使用的主题，或添加允许该主题的访问规则。"
             ),
             quietMinutes: 15
@@ -125,7 +125,7 @@ extension Alarms {
             "publishers_denied", .warning, .alarms,
             title: ("Many clients' messages are all denied", "大量客户端的消息全部被拒绝"),
             meaning: (
-                "Every message of more than 10 clients on a node is denied. This alarm stands for the rest.",
+                "Every message of more than 10 clients on a node is denied. The first 10 have their own alarms.",
                 "还有更多客户端的消息全部被拒绝。请更正设备使用的主题，或添加允许这些主题的访问规则。"
             ),
             quietMinutes: 15

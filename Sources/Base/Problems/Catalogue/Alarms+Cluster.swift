@@ -4,7 +4,8 @@ extension Alarms {
             "cluster_no_quorum", .critical, .nodes,
             title: ("The cluster has no quorum", "集群没有多数派"),
             meaning: (
-                "There has been no leader for five seconds, so [changes are refused](cluster.md#when-nodes-die).",
+                "For five seconds, the cluster has had no leader, so [changes to rules, users and settings are "
+                    + "refused](cluster.md#when-nodes-die).",
                 "此节点联系不到 Leader，对规则、设置、用户和成员的更改都会被拒绝。请检查核心节点及其连接。"
             )
         ) {
@@ -18,8 +19,8 @@ extension Alarms {
             "sessions_unavailable", .critical, .nodes,
             title: ("Persistent sessions are refused", "持久会话被拒绝"),
             meaning: (
-                "The session log has had no leader, or has confirmed nothing, for five seconds. [Persistent "
-                    + "sessions are refused](durability.md#without-a-quorum).",
+                "For five seconds, the core nodes have been unable to store sessions, so [persistent sessions are "
+                    + "refused](durability.md#without-a-quorum).",
                 "会话日志没有 Leader，持久会话及其消息会被拒绝。请启动已宕机的核心节点。"
             )
         ) { node in
@@ -96,8 +97,8 @@ extension Alarms {
             "sessions_not_replicated", .problem, .nodes,
             title: ("Sessions are on one disk only", "会话只存在于一块磁盘上"),
             meaning: (
-                "For ten seconds, only one of several core nodes has voted in the session log. Acknowledged "
-                    + "messages are on its disk alone.",
+                "For ten seconds, only one of several core nodes has stored sessions and acknowledged messages. "
+                    + "Keep it running, and check the others.",
                 "已确认的消息目前只保存在一个核心节点的磁盘上。请检查其他核心节点。"
             )
         ) { node in

@@ -103,9 +103,8 @@ extension Alarms {
             "rule_removed", .warning, .rules, about: .removedRule,
             title: ("A removed rule has undelivered rows", "已删除的规则仍有未投递的记录"),
             meaning: (
-                "A stateful rule is gone, and no action has taken [its last "
-                    + "rows](../reference/rule-state.md#failures-and-edits). It ends when a rule with that id takes "
-                    + "them, or after `state.ttl`.",
+                "A removed stateful rule has [undelivered rows](../reference/rule-state.md#failures-and-edits). To "
+                    + "deliver them, add a rule with that id before `state.ttl` ends.",
                 "有状态的规则已被删除，其最后的记录还没有动作接收。请重新定义同一 ID 的规则。"
             )
         ) { rule in
@@ -146,9 +145,9 @@ extension Alarms {
             "payloads_invalid", .warning, .rules, about: .payloadCheck,
             title: ("Many payloads are invalid", "大量 Payload 无效"),
             meaning: (
-                "A declaration, validation or transformation has found ten [invalid "
-                    + "messages](dropped-messages.md#invalid-payloads) on this node.",
-                "多条消息的 Payload 不符合声明的格式或验证规则，或者无法转换。请在“主题”页面的“Payload 格式”中查看最近的错误。"
+                "On this node, ten messages have [failed](dropped-messages.md#invalid-payloads) their topic's format, "
+                    + "a validation or a transformation.",
+                "多条消息的 Payload 不符合声明的格式或验证规则，或者无法转换。请在“主题”页面查看最近的错误。"
             ),
             quietMinutes: 5
         ) {

@@ -21,9 +21,9 @@ extension Alarms {
             "storage_damaged", .critical, .disk,
             title: ("The store is damaged", "存储已损坏"),
             meaning: (
-                "Part of the store is corrupt or missing. A core node copies another's session store, but "
-                    + "must be [replaced](cluster.md#when-nodes-die) if its Raft log of sessions is damaged. The "
-                    + "alarm ends with a restart, or with `sluice ctl alarms deactivate storage_damaged`.",
+                "Stored data is corrupt or missing. A core node copies it from another one. If the message names the "
+                    + "Raft log, [replace the node](cluster.md#when-nodes-die). The alarm ends with a restart, or with "
+                    + "`sluice ctl alarms deactivate storage_damaged`.",
                 "部分存储已损坏或缺失，可能有消息丢失。请检查磁盘。"
             ),
             remedy: "Check the disk, and follow the alarm's advice, if any. Afterwards: sluice ctl alarms "
