@@ -250,8 +250,8 @@ export default {
     ["Payload", "文本，或会转为 JSON 的映射或列表。"],
   "payload: Fields of a JSON or typed payload, at any depth.":
     ["Payload 字段", "JSON 或已声明格式的 Payload 中任意层级的字段。"],
-  "payload: Template; `${.}` is the whole row, as is `''` in a file. If unset, the column `payload` is sent; in version 2, the whole row if it has no such column.":
-    ["Payload", "模板；`${.}` 表示整条记录，文件中的 `''` 也是如此。不填则发送 `payload` 列；在版本 2 中，没有该列时发送整条记录。"],
+  "payload: A template. `${.}` sends the whole row, and so does an empty text in a rule file. By default the row's column `payload` is sent; without that column, version 2 sends the whole row.":
+    ["Payload", "模板；`${.}` 表示整条记录，规则文件中的空文本也是如此。不填则发送 `payload` 列；在版本 2 中，没有该列时发送整条记录。"],
   "payload_encoding: How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; decoded writes the value that it stands for.":
     ["Payload 编码", "Payload 在 JSON 中的编码方式；auto 对非 UTF-8 的 Payload 使用 base64 并加以标记；decoded 写入解码后的值。"],
   "pool_size: Maximum HTTP/1.1 connections per action, over all senders of its replicated rows.":

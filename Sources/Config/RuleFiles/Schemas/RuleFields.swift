@@ -112,7 +112,7 @@ enum RepublishFields {
     static let payload = Field(
         "payload", .string, default: "${payload}", hotReload: true,
         doc:
-            "Template; `${.}` is the whole row, as is `''` in a file. If unset, the column `payload` is sent; in version 2, the whole row if it has no such column."
+            "A template. `${.}` sends the whole row, and so does an empty text in a rule file. By default the row's column `payload` is sent; without that column, version 2 sends the whole row."
     ).with(.prominent, .multiline)
     static let qos = Field(
         "qos", .republishedQoS, default: .template("${qos}"), hotReload: true, doc: "0 when missing."
