@@ -21,8 +21,10 @@ interface FieldProblem {
   isShown?: boolean;
 }
 interface FormKey {
-  /** In the user's language; without it, a translation or the key is shown. */
-  label?: string;
+  /** The dashboard's: an inline action has it from its type's connector. */
+  isOfServer?: boolean;
+  /** The dashboard's: it is a secret, and may refer to a stored one. */
+  takesStoredSecret?: boolean;
   /** How a value must begin. */
   prefix?: string;
 }

@@ -42,11 +42,14 @@ export const CODECS = {
 };
 
 /**
- * Typing replaces the mask of a stored secret, since a part of a mask means nothing.
+ * Typing replaces the mask of a stored secret, since a part of a mask means nothing. A reference is readable.
  * @param {import("../core/dom.js").Attributes} attributes
+ * @param {unknown} value
  */
-function secretInput(attributes) {
-  const control = passwordInput(attributes);
+function secretInput(attributes, value) {
+  const typeFor = (/** @type {unknown} */ text) => (/^\$\{(secret|env|file):/.test(String(text)) ? "text" : "password");
+  const control = passwordInput({ ...attributes, type: typeFor(value) });
+  control.addEventListener("input", () => (control.type = typeFor(control.value)));
   control.onfocus = control.onclick = () => control.value === "******" && control.select();
   return control;
 }
@@ -65,6 +68,11 @@ function prefixedInput(prefix) {
   return [control, { read: String, write: (text) => (prefix.startsWith(text.trim()) ? "" : complete(text.trim())) }];
 }
 
+/** @param {string} choice */
+function wordOf(choice) {
+  return choice === "true" ? t("Yes") : choice === "false" ? t("No") : choice;
+}
+
 /**
  * @param {FormKey} key
  * @param {unknown} value
@@ -76,10 +84,10 @@ export function controlFor(key, value) {
   if (kind === "boolean" || kind === "choice") {
     // A stored value may be spelled otherwise, or be a reference.
     const words = [...new Set([...choices, ...(value == null ? [] : [String(value)])])];
-    const unset = preset ? t("Default: {value}", { value: preset }) : required ? t("Choose") : t("Default");
-    return [select([["", unset], ...words.map((word) => [word, word])], null), CODECS[kind]];
+    const unset = preset ? t("Default: {value}", { value: wordOf(preset) }) : required ? t("Choose") : t("Default");
+    return [select([["", unset], ...words.map((word) => [word, wordOf(word)])], null), CODECS[kind]];
   }
-  if (secret) return [secretInput(attributes), CODECS.verbatim];
+  if (secret) return [secretInput(attributes, value), CODECS.verbatim];
   if (key.prefix && String(value ?? key.prefix).startsWith(key.prefix)) return prefixedInput(key.prefix);
   const rows = multiline ? 4 : 2;
   if (kind === "list") return [textArea("", { rows }), CODECS.list];

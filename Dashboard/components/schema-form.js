@@ -1,18 +1,15 @@
 // Forms that are generated from the node's declared keys. A field writes its key only when the user changes it.
 
 import { h } from "../core/dom.js";
-import { language, t } from "../core/i18n.js";
+import { t } from "../core/i18n.js";
 import { read, write } from "../core/objects.js";
-import ACCESS_FIELDS from "../locales/zh-access-fields.js";
-import RULE_FIELDS from "../locales/zh-fields.js";
 import { field } from "./form.js";
 import { CODECS, controlFor } from "./key-controls.js";
+import { textsOf } from "./key-texts.js";
 import { fold } from "./layout.js";
 
 /** @typedef {import("./key-controls.js").Codec} Codec */
 /** @typedef {{ parent: string[], prefix: string, omit: string[], isOpen: boolean, updates: (() => void)[] }} Place */
-
-const CHINESE = { ...RULE_FIELDS, ...ACCESS_FIELDS };
 
 /**
  * @template {import("./form.js").Control} Control
@@ -45,27 +42,6 @@ export function locate(definition, parent, { name, aliases = [] }) {
 }
 
 /**
- * @param {FormKey} key
- * @param {string} name as rule files have it, which stands beside a label
- * @returns {{ label: Child, hint: Child }}
- */
-function textsOf(key, name) {
-  const translation = language === "en" ? undefined : CHINESE[`${key.name}: ${key.doc}`];
-  const [title, doc] = translation ?? [key.label, key.doc];
-  // Code stands between backticks.
-  const parts = doc.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
-  return {
-    label: title ? [title, " ", h("code", { class: "key" }, name)] : name,
-    hint: [
-      key.required && h("strong", {}, t("Required."), " "),
-      h("span", { lang: title ? null : "en" }, parts),
-      key.kind === "list" && [" ", t("One item per line, or a list such as [a, b].")],
-      key.prefix && [" ", t("{prefix} is a folder in the node's data directory.", { prefix: key.prefix })],
-    ],
-  };
-}
-
-/**
  * Shows a field only while another key's choice makes it apply. A written value stays until that choice changes.
  * @param {HTMLElement} element
  * @param {() => boolean} applies
@@ -90,7 +66,7 @@ function followChoice(element, applies, isWritten, store) {
  * @param {Child[]} content
  */
 function groupFold(path, label, ...content) {
-  const element = fold(h("span", { class: typeof label === "string" && "mono" }, label), content);
+  const element = fold(h("span", {}, label), content);
   element.dataset.path = path.join(".");
   return element;
 }
@@ -140,7 +116,7 @@ function section(keys, definition, place) {
 }
 
 /**
- * Fields that edit a definition in place, with each group in a fold. They are labelled with the keys of rule files.
+ * Fields that edit a definition in place, with each group in a fold.
  * @param {FormKey[]} keys
  * @param {Definition} definition
  * @param {string[]} omit keys such as `retry.max`, for which the caller has its own fields
@@ -157,12 +133,16 @@ export function foldedFields(keys, definition, omit, updates = []) {
  */
 export function groupFields({ name, fields = [] }, definition) {
   const place = { parent: [name], prefix: `${name}.`, omit: [], isOpen: true, updates: [] };
-  return section(requiredFirst(fields), definition, place);
+  return section(inFillingOrder(fields), definition, place);
 }
 
-/** @param {FormKey[]} keys */
-function requiredFirst(keys) {
-  return [...keys].sort((one, other) => Number(!!other.required) - Number(!!one.required));
+/**
+ * The server and its login, and then what is sent to it. In each part, the required keys are first.
+ * @param {FormKey[]} keys
+ */
+function inFillingOrder(keys) {
+  const rank = (/** @type {FormKey} */ key) => (key.isOfServer ? 0 : 2) + (key.required ? 0 : 1);
+  return [...keys].sort((one, other) => rank(one) - rank(other));
 }
 
 /**
@@ -178,7 +158,7 @@ export function schemaFields(keys, definition, omit = []) {
   return h(
     "div",
     { class: "stack", oninput: () => updates.forEach((update) => update()) },
-    section(requiredFirst(main), definition, { parent: [], prefix: "", omit, isOpen: true, updates }),
+    section(inFillingOrder(main), definition, { parent: [], prefix: "", omit, isOpen: true, updates }),
     rest.length > 0 && fold(t("All options"), foldedFields(rest, definition, omit, updates)),
   );
 }

@@ -31,13 +31,31 @@ export function listObjects(kinds, signal) {
 }
 
 /**
+ * @param {FormKey[]} keys
+ * @param {FormKey[]} connector the keys of the connector that an inline action includes
+ * @returns {FormKey[]}
+ */
+function annotated(keys, connector = []) {
+  const names = connector.flatMap((key) => (key.name === "parameters" && key.fields) || key).map(({ name }) => name);
+  return keys.map((key) => ({
+    ...key,
+    isOfServer: names.includes(key.name),
+    takesStoredSecret: key.secret,
+    fields: key.fields && annotated(key.fields),
+  }));
+}
+
+/**
  * Loads the types of actions too.
  * @param {AbortSignal} signal
  * @returns {Promise<Forms>}
  */
 export async function loadForms(signal) {
+  /** @type {[Forms, void]} */
   const [forms] = await Promise.all([get("rule_forms", {}, signal), loadActionTypes(signal)]);
-  return forms;
+  const connectorOf = (/** @type {string} */ name) =>
+    name.startsWith("inline:") ? forms[name.replace("inline:", "connector:")] : undefined;
+  return Object.fromEntries(Object.entries(forms).map(([name, keys]) => [name, annotated(keys, connectorOf(name))]));
 }
 
 /**

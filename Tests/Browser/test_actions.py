@@ -31,8 +31,8 @@ def add_action(tab, kind: str, values: dict[str, str]) -> None:
     tab.confirm(kind)
     item = tab.main.locator(".action-list > div").last
     item.evaluate("(element) => element.querySelectorAll('details').forEach((fold) => (fold.open = true))")
-    for label, value in values.items():
-        item.get_by_label(label, exact=True).fill(value)
+    for key, value in values.items():
+        item.locator(f'[data-key="{key}"]').fill(value)
 
 
 def test_a_rule_gets_actions_with_their_options_and_shares_one(lone_node, open_tab, receiver):

@@ -286,7 +286,7 @@ export default {
   "The rows that keep failing become dead letters, and the rows behind them are sent.":
     "反复失败的记录将成为死信，排在其后的记录会继续发送。",
   "A filter matches whole topics. Use a/# for all below a.": "过滤器匹配完整的主题。要查看 a 之下的全部主题，请输入 a/#。",
-  "Also: {alarms}": "另有：{alarms}",
   "Retrying now.": "正在重试。",
   "Choose at least one event.": "请至少选择一个事件。",
+  "Or write {reference}, from System → Secrets.": "也可填写 {reference}，引用“系统 → 机密”中的值。",
 };

@@ -36,7 +36,7 @@ export function itemFields(actions, index, options) {
  * @param {Child} fields
  */
 function scoped(scope, fields) {
-  return h("div", { class: "stack tight", "data-scope": scope }, fields);
+  return h("div", { class: "stack", "data-scope": scope }, fields);
 }
 
 /** @type {typeof itemFields} */

@@ -47,8 +47,8 @@ export function optionsCard(keys, definition) {
     keys
       .filter((key) => key.name === name)
       .map((key) => {
-        const summary = [title, " ", h("code", { class: "key" }, name), h("small", { class: "below muted" }, purpose)];
-        const element = fold(h("span", {}, summary), fieldsOf(key, definition));
+        const summary = h("span", {}, title, " ", h("code", { class: "key" }, name));
+        const element = fold(summary, h("p", { class: "muted" }, purpose), fieldsOf(key, definition));
         element.dataset.path = name;
         element.open = definition[name] != null;
         return element;
