@@ -104,8 +104,13 @@ interface Overview {
   dead_letters: number;
   is_backlog_known: boolean;
   archives: { name: string; retention: string; topics: string[] }[];
+  streams: Stream[];
   alarms: Alarm[];
   nodes: NodeStatus[];
+}
+interface Stream {
+  name: string;
+  topics: string[];
 }
 type MonitorSample = Record<string, number>;
 
@@ -179,7 +184,10 @@ interface Health {
   state: HealthState;
   reason: string;
   message: string;
+  /** The error behind the cause. */
+  detail?: string;
   next: string | null;
+  nodes?: string[];
   dead_letters?: number;
 }
 interface HealthSummary {
@@ -210,6 +218,7 @@ interface Rule {
   last_unusable?: { at: number; message: string; topic?: string } | null;
   warnings?: string[];
   state_kind?: string;
+  version?: number;
 }
 interface RuleStateKey {
   key: string;
@@ -495,6 +504,16 @@ interface PayloadCheck {
   invalid: number;
   rejected: number;
   latest_errors: PayloadError[];
+}
+interface Transformation {
+  name: string;
+  description: string;
+  enable: boolean;
+  origin: string;
+  topics: string[];
+  failure_action: string;
+  /** Masked for a viewer. */
+  operations: { key: string; value: string }[] | string;
 }
 interface PayloadError {
   at: number;

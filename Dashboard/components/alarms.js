@@ -1,54 +1,74 @@
+// An alarm's subject, its text and its duration.
+
 import { classify } from "../core/alarms.js";
 import { h } from "../core/dom.js";
 import { duration, timestamp } from "../core/format.js";
-import { t } from "../core/i18n.js";
+import { meaningOf, t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { icon } from "./icon.js";
-import { displayName, payloadCheckLink, ruleLink, sinkLink, withDisplayNames } from "./links.js";
-import { nodeMessage } from "./states.js";
+import { clientLink, displayName, payloadCheckLink, ruleLink, sinkLink } from "./links.js";
+import { causeSentence, errorsIn, originalText, plainText } from "./node-texts.js";
 
-/** @param {ReturnType<typeof classify>} alarm */
+/** @param {{ about: string, subject: string }} problem */
 export function subjectOf({ about, subject }) {
   if (about === "action") return sinkLink(subject);
   if (about === "rule") return ruleLink(subject);
+  if (about === "client") return clientLink(subject);
   if (about === "source") return h("a", { href: href("sources", subject) }, subject);
   if (about === "payloadCheck") return payloadCheckLink(subject);
   return h("span", { class: "muted" }, displayName(subject));
 }
 
 /**
- * @param {Alarm[]} raised one alarm, on the nodes that have raised it
- * @param {Child} [control]
- * @param {string[]} others the titles of further alarms of its subject
+ * The cause and the next step in the user's language.
+ * @param {Alarm} alarm
+ * @returns {Child}
  */
-export function alarmItem(raised, control, others = []) {
-  const [{ message, activated, duration: lasted }] = raised;
-  const classified = classify(raised[0]);
-  const { kind, tone, title } = classified;
+export function alarmText({ kind, message }) {
+  const meaning = meaningOf(kind);
+  if (!meaning) return h("span", { lang: "en" }, plainText(message));
+  const error = errorsIn(message);
+  return [error && causeSentence(error), meaning, originalText(message)];
+}
+
+/** @param {Alarm[]} raised one alarm, on the nodes that have raised it */
+export function alarmPeriod(raised) {
+  const [{ activated, duration: lasted }] = raised;
   const since = Math.min(...raised.map((alarm) => Date.parse(alarm.activate_at)));
   const nodes = raised.map(({ node }) => node).join(", ");
+  const text = activated
+    ? t("For {age}, on {nodes}", { age: duration(Math.max(0, Date.now() - since)), nodes })
+    : t("From {time} for {age}, on {nodes}", { time: timestamp(since).slice(0, 19), age: duration(lasted), nodes });
+  return h("small", { class: "muted" }, text);
+}
+
+/**
+ * An entry of a list with the class `alarms`.
+ * @param {Tone} tone
+ * @param {{ title: string, subject: Child, text: Child, note: Child, controls: Child }} parts
+ */
+export function problemItem(tone, { title, subject, text, note, controls }) {
   return h(
     "li",
-    { class: activated ? tone : "neutral" },
-    icon(activated ? tone : "neutral"),
-    h(
-      "div",
-      {},
-      h("div", { class: "row" }, h("strong", {}, title), subjectOf(classified)),
-      h("p", {}, nodeMessage(kind, withDisplayNames(message))),
-      others.length > 0 && h("p", {}, t("Also: {alarms}", { alarms: others.join(t(", ")) })),
-      h(
-        "small",
-        { class: "muted" },
-        activated
-          ? t("For {age}, on {nodes}", { age: duration(Math.max(0, Date.now() - since)), nodes })
-          : t("From {time} for {age}, on {nodes}", {
-              time: timestamp(since).slice(0, 19),
-              age: duration(lasted),
-              nodes,
-            }),
-      ),
-    ),
-    control,
+    { class: tone },
+    icon(tone),
+    h("div", {}, h("div", { class: "row" }, h("strong", {}, title), subject), h("div", {}, text), note),
+    h("div", { class: "row controls" }, controls),
   );
+}
+
+/**
+ * @param {Alarm[]} raised one alarm, on the nodes that have raised it
+ * @param {Child} controls
+ */
+export function alarmItem(raised, controls) {
+  const [alarm] = raised;
+  const classified = classify(alarm);
+  return problemItem(alarm.activated ? classified.tone : "neutral", {
+    title: classified.title,
+    subject: subjectOf(classified),
+    text: alarmText(alarm),
+    note: alarmPeriod(raised),
+    controls,
+  });
 }

@@ -32,13 +32,22 @@ export function preformatted(content) {
 }
 
 /** @param {string} text */
+function copyButton(text) {
+  return button(icon("copy"), () => copy(text), { class: "plain", "aria-label": t("Copy"), title: t("Copy") });
+}
+
+/** @param {string} text */
 export function codeBlock(text) {
-  return h(
-    "div",
-    { class: "code" },
-    preformatted(text),
-    button(icon("copy"), () => copy(text), { class: "plain", "aria-label": t("Copy"), title: t("Copy") }),
-  );
+  return h("div", { class: "code" }, preformatted(text), copyButton(text));
+}
+
+/**
+ * A short text with a button that copies it.
+ * @param {string} text
+ * @param {Child} view
+ */
+export function copyable(text, view = h("code", { class: "wrap" }, text)) {
+  return h("span", { class: "copyable" }, view, copyButton(text));
 }
 
 /**

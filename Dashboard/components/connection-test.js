@@ -5,6 +5,7 @@ import { findType } from "../core/action-types.js";
 import { h, replace } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { button } from "./form.js";
+import { errorText } from "./node-texts.js";
 import { limitProblems, problemsOf, showProblems } from "./problems.js";
 import { messageOf, notice } from "./states.js";
 
@@ -23,7 +24,7 @@ function failure(fields, error) {
     problem.kind === "rule" ? { ...problem, path: problem.path.slice(3) } : problem,
   );
   if (problems) return showProblems(fields, problems, true);
-  return notice("bad", h("strong", {}, t("The connection failed.")), h("p", { lang: "en" }, messageOf(error)));
+  return notice("bad", h("strong", {}, t("The connection failed.")), h("p", {}, errorText(messageOf(error))));
 }
 
 /**

@@ -66,7 +66,7 @@ function causeText({ cause, message, archive = "", event = "", topic = "", recor
 function periodText({ since, until }) {
   const values = { since: timestamp(since ?? 0).slice(0, 19), until: timestamp(until ?? 0).slice(0, 19) };
   if (since === undefined) return until === undefined ? "" : t("before {until}", values);
-  return until === undefined ? t("from {since} on", values) : t("from {since} to {until}", values);
+  return until === undefined ? t("Since {since}", values) : t("From {since} to {until}", values);
 }
 
 /** @param {CoverageGap[]} gaps */

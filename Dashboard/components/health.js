@@ -4,8 +4,8 @@ import { h } from "../core/dom.js";
 import { meaningOf, t } from "../core/i18n.js";
 import { sorted } from "../core/sorting.js";
 import { select } from "./form.js";
-import { withDisplayNames } from "./links.js";
-import { badge, nodeMessage, notice } from "./states.js";
+import { causeSentence, errorText, originalText, plainText } from "./node-texts.js";
+import { badge, notice } from "./states.js";
 
 /** @returns {Record<HealthState, [Tone, string]>} the worst first */
 export function healthStates() {
@@ -26,11 +26,13 @@ export function needsAttention({ state }) {
 }
 
 /**
- * The cause alone, in the user's language.
+ * The cause in the user's language, without the nodes that have it.
  * @param {Health} health
  */
-export function healthCause({ reason, message }) {
-  return meaningOf(`health_${reason}`) ?? withDisplayNames(message);
+export function healthCause({ reason, message, detail, nodes }) {
+  const meaning = meaningOf(`health_${reason}`);
+  if (meaning) return detail ? causeSentence(errorText(detail)) + meaning : meaning;
+  return reason ? plainText(message.replace(` This affects ${nodes?.join(", ")}.`, "")) : message;
 }
 
 /** @param {Health} health */
@@ -41,11 +43,26 @@ export function healthBadge(health) {
 }
 
 /**
- * The cause and the next step.
+ * The cause and the next step, which a translated meaning includes.
+ * @param {Health} health
+ * @param {string} [title] stands above the text, and is not repeated in it
+ * @returns {Child}
+ */
+export function healthAdvice(health, title) {
+  const { reason, message, detail, next } = health;
+  let cause = healthCause(health);
+  if (title) cause = cause.replace(`${title}: `, t("Cause: ")).replace(`${title}。`, "");
+  if (!meaningOf(`health_${reason}`)) return [cause, next && ` ${plainText(next)}`];
+  return [cause, needsAttention(health) && !detail && originalText(`${message} ${next ?? ""}`.trim())];
+}
+
+/**
+ * The same with the nodes that have the problem.
  * @param {Health} health
  */
-export function healthText({ reason, message, next }) {
-  return nodeMessage(`health_${reason}`, withDisplayNames(message) + (next ? `\nNext: ${next}` : ""));
+export function healthText(health) {
+  const nodes = health.nodes && h("small", { class: "below muted" }, t("On {nodes}", { nodes: health.nodes.join(", ") }));
+  return h("div", { class: "wrap" }, healthAdvice(health), nodes);
 }
 
 /**

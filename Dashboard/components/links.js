@@ -5,22 +5,13 @@ import { NONE, number, time, timestamp } from "../core/format.js";
 import { href } from "../core/router.js";
 import { icon } from "./icon.js";
 
-/** How much of a long name's end stays visible. */
-const TAIL = 10;
-
 /**
- * A name that is shortened in the middle if it lacks room: those of a fleet differ at their ends.
+ * A name that loses its start if it lacks room: those of a fleet differ at their ends. It stays one text node, since a
+ * browser copies a line break between two boxes.
  * @param {string} text
  */
 export function shortened(text) {
-  const characters = [...text];
-  if (characters.length <= TAIL + 4) return h("span", { class: "clip" }, text);
-  const parts = [characters.slice(0, -TAIL), characters.slice(-TAIL)];
-  return h(
-    "span",
-    { class: "clip split", title: text },
-    parts.map((part) => h("span", {}, part.join(""))),
-  );
+  return h("span", { class: "clip from-start", title: text }, h("bdi", { dir: "ltr" }, text));
 }
 
 /**
@@ -36,9 +27,12 @@ export function clientLink(id) {
   return link(href("clients", id ?? ""), id);
 }
 
-/** @param {string | null | undefined} topic */
-export function topicLink(topic) {
-  return link(href("messages", "", { topic }), topic, "mono quiet");
+/**
+ * @param {string | null | undefined} topic
+ * @param {string | null | undefined} text
+ */
+export function topicLink(topic, text = topic) {
+  return link(href("messages", "", { topic }), text, "mono quiet");
 }
 
 /**
@@ -46,7 +40,7 @@ export function topicLink(topic) {
  * @param {string | null | undefined} id
  */
 export function messageLink(id) {
-  return id ? h("a", { class: "mono", href: href("messages", id), title: id }, `…${id.slice(-8)}`) : NONE;
+  return link(href("messages", id ?? ""), id, "mono message-id");
 }
 
 /**
@@ -82,8 +76,13 @@ export function sinkLink(id, name = displayName(id)) {
 }
 
 /** @param {string} id of a declaration, a validation or a transformation */
+export function payloadCheckURL(id) {
+  return href("topics", "", { tab: id.startsWith("transformation:") ? "transformations" : "payloads" });
+}
+
+/** @param {string} id as above */
 export function payloadCheckLink(id) {
-  return link(href("topics", "", { tab: "payloads" }), id.replace(/^\w+:/, ""));
+  return link(payloadCheckURL(id), id.replace(/^\w+:/, ""));
 }
 
 /**

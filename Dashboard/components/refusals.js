@@ -2,9 +2,9 @@
 
 import { h } from "../core/dom.js";
 import { timestamp } from "../core/format.js";
-import { t } from "../core/i18n.js";
+import { meaningOf, t } from "../core/i18n.js";
 import { clientLink } from "./links.js";
-import { nodeMessage } from "./states.js";
+import { notice } from "./states.js";
 
 /** @param {Refusal} refusal */
 function occurrence({ at, peer, clientid, username, topic, detail }) {
@@ -34,8 +34,17 @@ export function refusalList(records) {
       "section",
       {},
       h("h3", {}, t("{n} time|{n} times", { n: count })),
-      h("p", {}, nodeMessage(`refusal_${cause}`, message)),
+      h("p", {}, meaningOf(`refusal_${cause}`) ?? message),
       h("ul", {}, latest.map(occurrence)),
     );
   return h("div", { class: "stack refusals" }, records.map(section));
+}
+
+/** @param {Listener["refusals"]} refusals */
+export function listenerRefusals({ causes, unknown_nodes: unknown }) {
+  return [
+    unknown.length > 0 && notice("warning", t("The refusals of {nodes} are unknown.", { nodes: unknown.join(", ") })),
+    h("p", { class: "muted" }, t("Counted since each node started. On a public port, scanners cause some.")),
+    refusalList(causes),
+  ];
 }

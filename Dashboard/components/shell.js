@@ -64,13 +64,14 @@ function warnings(section) {
   );
 }
 
-function alarmCount() {
+function alarmMark() {
   const groups = alarmGroups(status.overview?.alarms ?? []);
   const n = groups.length;
-  return (
-    n > 0 &&
-    h("span", { class: `badge ${groups[0].tone}`, role: "img", "aria-label": t("{n} alarm|{n} alarms", { n }) }, n)
-  );
+  if (!n) return null;
+  const [{ tone }] = groups;
+  // One fault raises several alarms, so their number is not shown.
+  const label = t("{n} alarm|{n} alarms", { n });
+  return h("span", { class: `badge ${tone}`, role: "img", "aria-label": label, title: label }, icon(tone));
 }
 
 /** @param {() => void} restart renders everything again */
@@ -118,7 +119,7 @@ export function createShell(restart) {
   onStatus(life.signal, () => {
     const { overview } = status;
     patch(banner, warnings(current));
-    patch(alarms, alarmCount());
+    patch(alarms, alarmMark());
     patch(node, overview && [h("span", { class: "clip" }, overview.node), h("span", {}, `v${overview.version}`)]);
   });
   return {

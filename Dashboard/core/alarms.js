@@ -23,22 +23,5 @@ export function alarmGroups(alarms) {
   return [...new Set(alarms.map(({ name }) => name))]
     .map((name) => alarms.filter((alarm) => alarm.name === name))
     .map((raised) => ({ ...classify(raised[0]), raised }))
-    .sort((one, other) => one.rank - other.rank);
-}
-
-/**
- * One fault of an action raises several alarms, so the worst stands for them all.
- * @param {ReturnType<typeof alarmGroups>} groups the worst first
- * @returns {{ raised: Alarm[], others: string[] }[]} with the titles of the others
- */
-export function foldedByAction(groups) {
-  /** @type {Map<string, { raised: Alarm[], others: string[] }>} */
-  const folded = new Map();
-  for (const { about, subject, name, title, raised } of groups) {
-    const key = about === "action" ? `action:${subject}` : name;
-    const worst = folded.get(key);
-    if (worst) worst.others.push(title);
-    else folded.set(key, { raised, others: [] });
-  }
-  return [...folded.values()];
+    .sort((one, other) => one.rank - other.rank || one.name.localeCompare(other.name));
 }

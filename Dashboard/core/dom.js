@@ -113,7 +113,9 @@ function arrange(parent, wanted) {
  * @param {Element} wanted
  */
 function patchElement(old, wanted) {
-  for (const name of old.getAttributeNames()) if (!wanted.hasAttribute(name)) old.removeAttribute(name);
+  // A fold that the user has opened stays open.
+  const isStale = (/** @type {string} */ name) => name !== "open" && !wanted.hasAttribute(name);
+  for (const name of old.getAttributeNames().filter(isStale)) old.removeAttribute(name);
   for (const { name, value } of wanted.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   for (const name of HANDLERS) Reflect.set(old, name, Reflect.get(wanted, name));
   patch(old, [...wanted.childNodes]);

@@ -28,6 +28,14 @@ export function events() {
 }
 
 /**
+ * The node records that as a drop, also if a rule has taken the message.
+ * @param {ArchiveRow} row
+ */
+export function hadNoSubscribers({ event, reason: cause }) {
+  return event === "message.dropped" && cause === "no_subscribers";
+}
+
+/**
  * An archive with an explicit trigger also records accepted connections and allowed access.
  * @param {ArchiveRow} row
  * @returns {[Tone, string]}
@@ -38,7 +46,7 @@ export function eventOf(row) {
   if (isCheck && row.reason !== "deny") return ["neutral", t("Access allowed")];
   const name = lookUp(events(), row.event);
   if (isCheck || row.event === "client.connack" || row.event === "delivery.dropped") return ["bad", name];
-  if (row.event === "message.dropped") return [row.reason === "no_subscribers" ? "neutral" : "bad", name];
+  if (row.event === "message.dropped") return hadNoSubscribers(row) ? ["neutral", t("No subscribers")] : ["bad", name];
   if (row.event === "client.disconnected") return [row.reason === "normal" ? "neutral" : "warning", name];
   return [row.event === "client.connected" ? "good" : "neutral", name];
 }

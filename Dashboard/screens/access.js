@@ -6,6 +6,7 @@ import { tabbedScreen } from "../components/tabbed.js";
 import { banList } from "./access/bans.js";
 import { authenticatorList, authorizerList } from "./access/chains.js";
 import { accessCheck } from "./access/check.js";
+import { refusalLists } from "./access/refusals.js";
 import { ruleLists } from "./access/rules.js";
 import { userList } from "./access/users.js";
 
@@ -17,6 +18,7 @@ export function render(page) {
     authenticators: [t("Authenticators"), authenticatorList],
     authorizers: [t("Authorizers"), authorizerList],
     check: session.isAdministrator && [t("Check access"), accessCheck],
+    refusals: [t("Refusals"), refusalLists],
     bans: [t("Bans"), banList],
   });
 }

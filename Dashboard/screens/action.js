@@ -13,6 +13,7 @@ import { figure, pageHeader, tabs } from "../components/layout.js";
 import { ruleLink } from "../components/links.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
 import { badge, liveRegion, loadingState } from "../components/states.js";
+import { streamCard } from "../components/streams.js";
 import { attemptLog } from "./action/attempts.js";
 import { controls } from "./action/controls.js";
 import { deadLetterGroups } from "./action/dead-letters.js";
@@ -93,6 +94,7 @@ export async function render(page) {
   replace(
     page.root,
     top.element,
+    tab === "deliveries" && sink.type === "archive" && streamCard(page.signal, sink.name),
     settings,
     log?.element,
     tab === "requests" && pastRequests(page, sink.id),

@@ -9,7 +9,7 @@ import { ownerOf } from "../core/objects.js";
 import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
 import { enableSwitch } from "../components/changes.js";
-import { filterBar, searchInput, select } from "../components/form.js";
+import { filterBar, searchInput, select, toggleSwitch } from "../components/form.js";
 import { byHealth, healthRank, problemsFirst } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
@@ -24,9 +24,17 @@ import { deadLetterGroups } from "./action/dead-letters.js";
  * @param {Sink} sink
  * @param {() => void} refresh
  */
-function enabled({ id, enable, origin }, refresh) {
+function enabled({ id, name, enable, origin, health }, refresh) {
   const { key } = ownerOf(id);
-  return key.kind === "rule" ? ruleLink(key.name) : enableSwitch(key, { isEnabled: enable !== false, origin }, refresh);
+  if (key.kind !== "rule") return enableSwitch(key, { isEnabled: enable !== false, origin }, refresh);
+  const obstacle = t("It runs when the rule {rule} does.", { rule: key.name });
+  return toggleSwitch(t("Enable {name}", { name }), health.state !== "disabled", refresh, obstacle);
+}
+
+/** @param {Sink} sink */
+function originOf({ id, origin }) {
+  const { key } = ownerOf(id);
+  return key.kind === "rule" ? [h("span", { class: "muted" }, t("Rule")), " ", ruleLink(key.name)] : originLabel(origin);
 }
 
 /** @param {Sink} sink */
@@ -61,7 +69,7 @@ export async function render(page) {
     [t("Queued"), (sink) => backlogCount(sink.queued), "number", ["queued", (sink) => ifKnown(sink.queued)]],
     [t("Delivered"), (sink) => number(sink.success), "number wide", ["delivered", (sink) => sink.success]],
     [t("Dead letters"), deadLetters, "number wide", ["dead-letters", (sink) => ifKnown(sink.dead_letters)]],
-    [t("Origin"), (sink) => originLabel(sink.origin), "wide optional"],
+    [t("Origin"), originOf, "wide optional"],
     [t("Enabled"), (sink) => enabled(sink, refresh), "wide"],
   ];
   const list = listTable(page, {

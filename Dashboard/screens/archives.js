@@ -11,6 +11,7 @@ import { enableSwitch } from "../components/changes.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { originLabel, ruleLink, topicList } from "../components/links.js";
+import { isStream, streamCard } from "../components/streams.js";
 import { listTable } from "../components/table.js";
 
 /** @param {Definition} definition */
@@ -31,6 +32,7 @@ function columns(refresh) {
       ({ definition }) => (definition.deliveries ? topicList([definition.deliveries].flat()) : NONE),
       "wide",
     ],
+    [t("Stream"), ({ definition }) => (isStream(definition) ? t("Yes") : t("No"))],
     [t("Retention"), ({ definition }) => retention(definition), "wide"],
     [t("Origin"), ({ origin }) => originLabel(origin), "wide", ["origin", ({ origin }) => origin ?? "API"]],
     [
@@ -55,5 +57,5 @@ export function render(page) {
     session.isAdministrator &&
     h("a", { class: "button primary", href: href("new-archive") }, icon("add"), t("New archive"));
   const header = pageHeader(t("Messages"), { actions: create });
-  replace(page.root, header, archiveTabs("archives"), card("", null, list.element));
+  replace(page.root, header, archiveTabs("archives"), card("", null, list.element), streamCard(page.signal));
 }

@@ -13,6 +13,7 @@ import { card, figure, padded, pageHeader, properties } from "../components/layo
 import { topicLink } from "../components/links.js";
 import { refusalList } from "../components/refusals.js";
 import { badge, liveRegion, missingNodes } from "../components/states.js";
+import { splitStream } from "../components/streams.js";
 import { table } from "../components/table.js";
 import { clientTimeline } from "./client/timeline.js";
 
@@ -52,6 +53,12 @@ function counters(client) {
   );
 }
 
+/** @param {Subscription} subscription */
+function subscriptionFilter({ topic: filter }) {
+  const { topic, mark } = splitStream(filter);
+  return [topicLink(topic, filter), mark];
+}
+
 /**
  * @param {MQTTClient} client
  * @param {Subscription[]} subscriptions
@@ -84,7 +91,7 @@ function details(client, subscriptions) {
       null,
       subscriptions.length
         ? table(t("Subscriptions"), subscriptions, [
-            [t("Topic filter"), ({ topic }) => topicLink(topic)],
+            [t("Topic filter"), subscriptionFilter],
             ["QoS", ({ qos }) => qos, "number"],
           ])
         : h("p", { class: "padded muted" }, t("None")),

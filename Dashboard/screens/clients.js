@@ -91,7 +91,9 @@ export function render(page) {
   ];
   replace(
     page.root,
-    pageHeader(t("Clients")),
+    pageHeader(t("Clients"), {
+      actions: h("a", { class: "button", href: href("access", "", { tab: "refusals" }) }, t("Refusals")),
+    }),
     card(
       "",
       null,

@@ -9,12 +9,11 @@ import { href, setQuery } from "../core/router.js";
 import { poll } from "../core/tasks.js";
 import { covers } from "../core/topics.js";
 import { button, filterBar, searchInput } from "../components/form.js";
-import { needsAttention } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { emptyState, errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
 import { MAX_ITEMS } from "../components/table.js";
-import { panel, rateText } from "./flow/boxes.js";
+import { hasProblem, panel, rateText } from "./flow/boxes.js";
 import { createDiagram } from "./flow/diagram.js";
 import { buildGraph, pathsThrough } from "./flow/graph.js";
 import { rowRateMeter } from "./flow/row-rates.js";
@@ -35,11 +34,6 @@ async function load(signal) {
     loadSources(signal),
   ]);
   return { rules, sinks, sources };
-}
-
-/** @param {FlowBox} box */
-function hasProblem({ health }) {
-  return !!health && needsAttention(health);
 }
 
 /**

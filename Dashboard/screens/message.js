@@ -7,10 +7,12 @@ import { meaningOf, t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { outcome, reason } from "../core/vocabulary.js";
 import { absences } from "../components/archive.js";
+import { copyable } from "../components/code.js";
 import { coverageNotices, withoutGaps } from "../components/coverage.js";
 import { button } from "../components/form.js";
 import { card, padded, pageHeader, properties } from "../components/layout.js";
 import { clientLink, messageLink, payloadCheckLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
+import { errorText } from "../components/node-texts.js";
 import { payloadViewer } from "../components/payload.js";
 import { badge, emptyState, liveRegion, loadingState, notice } from "../components/states.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
@@ -57,12 +59,31 @@ function explanation({ cause, message }) {
   return sentences[cause ?? ""];
 }
 
+/**
+ * What a transformation has changed, such as `topic a → b, qos 1 → 0, payload.sender`.
+ * @param {string} text
+ */
+function changes(text) {
+  const [, topic, qos, retain, keys] =
+    /^(?:topic (.*?))?(?:(?:^|, )qos (\d → \d))?(?:(?:^|, )retain \w+ → (\w+))?(?:(?:^|, )((?:payload|user_property).*))?$/s.exec(
+      text,
+    ) ?? [];
+  const parts = [
+    topic && t("Topic {change}", { change: topic }),
+    qos && `QoS ${qos}`,
+    retain && (retain === "true" ? t("Set the retain flag") : t("Cleared the retain flag")),
+    keys && t("Set {keys}", { keys }),
+  ];
+  return parts.filter(Boolean).join(" · ") || text;
+}
+
 /** @param {TraceStep} step */
 function detail({ stage, outcome: code, detail: text, generation, changed, message }) {
   if (code === "dropped" && stage === "sink" && text === "queue_full") return t("The action's buffer was full.");
   if (code === "dropped" && stage === "sink" && text === "purged") return t("The dead letter was purged.");
   if (code === "dropped") return reason(text);
   if (code === "not recorded") return t("No outcome is recorded, and it is not queued.");
+  if (code === "transformed") return changes(text);
   if (code === "none") return t("The rules took it.");
   if (code === "republished" || code === "replied")
     return [topicLink(text.slice(3, text.lastIndexOf(" as "))), " ", messageLink(message ?? "")];
@@ -75,7 +96,7 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
   if (text === "the client is offline") return t("the client is offline");
   const [, attempt, result] = (stage === "sink" && /^attempt (\d+), (.*)/s.exec(text)) || [];
   return attempt
-    ? `${t("Attempt {n}", { n: Number(attempt) })} · ${result.replace(/, number \d+$/, "")}`
+    ? `${t("Attempt {n}", { n: Number(attempt) })} · ${errorText(result.replace(/, number \d+$/, ""))}`
     : text.replace(/^qos/, "QoS").replace(/, number \d+$/, "");
 }
 
@@ -204,7 +225,7 @@ function messageView(row) {
     padded(
       properties([
         [t("Time"), timestamp(row.timestamp)],
-        [t("Topic"), topicLink(row.topic)],
+        [t("Topic"), copyable(row.topic, topicLink(row.topic))],
         [t("Client"), clientLink(row.clientid)],
         ["QoS", row.qos],
         [t("Retained"), row.retain ? t("Yes") : t("No")],

@@ -81,7 +81,7 @@ function results(page) {
         [coverage(page.query), found.meta && searchWarnings(found.meta, isBeyondTopics)],
         isRunning
           ? undefined
-          : emptyState("search", t("Nothing matches"), t("Widen the time range, or remove a filter.")),
+          : emptyState("search", t("Nothing matches"), t("Widen the time range, choose another event, or remove a filter.")),
       );
     };
     show(true);

@@ -1,28 +1,28 @@
 // The cluster at a glance.
 
-import { alarmGroups, foldedByAction } from "../core/alarms.js";
+import { loadActionTypes } from "../core/action-types.js";
 import { get, session } from "../core/api.js";
+import { clusterProblems } from "../core/cluster-problems.js";
 import { h, patch, replace } from "../core/dom.js";
 import { duration, number } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { isBacklogKnown, onStatus, status } from "../core/status.js";
 import { poll } from "../core/tasks.js";
-import { alarmItem } from "../components/alarms.js";
 import { PERIOD, lineChart, sparkline } from "../components/chart.js";
 import { button } from "../components/form.js";
 import { card, figure, pageHeader } from "../components/layout.js";
 import { backlogCount } from "../components/sinks.js";
 import { errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
 import { factTable } from "./overview/facts.js";
-import { members, verdict } from "./overview/health.js";
+import { assess, members, verdict } from "./overview/health.js";
 import { memberChanges, nodeTable, showJoinCommand } from "./overview/nodes.js";
+import { problemCard } from "./overview/problems.js";
 import { topology } from "./overview/topology.js";
 import { healthCard } from "./overview/verdicts.js";
 
 /** Counters are sampled every 10 s. */
 const PER_SECOND = 0.1;
-const MAX_ALARMS = 4;
 
 /**
  * @param {MonitorSample[]} samples
@@ -64,25 +64,6 @@ function figures({ connections, rates, queued, oldest_age_ms: age, dead_letters:
   ];
 }
 
-/** @param {Alarm[]} alarms */
-function alarmCard(alarms) {
-  const groups = alarmGroups(alarms);
-  const shown = foldedByAction(groups).slice(0, MAX_ALARMS);
-  const label = groups.length > shown.length ? t("All {n} alarms", { n: groups.length }) : t("Ended alarms");
-  return (
-    groups.length > 0 &&
-    card(
-      t("Alarms"),
-      h("a", { href: href("system", "", { tab: "alarms" }) }, label),
-      h(
-        "ul",
-        { class: "alarms" },
-        shown.map(({ raised, others }) => alarmItem(raised, null, others)),
-      ),
-    )
-  );
-}
-
 /** @param {Page} page */
 export function render(page) {
   const { root, signal } = page;
@@ -111,13 +92,14 @@ export function render(page) {
     if (!overview) return error && patch(summary, errorState(error, status.refresh));
     const nodes = members(overview);
     const unexplained = overview.missing_nodes?.filter((name) => !nodes.some(({ node }) => node === name));
+    const problems = clusterProblems(overview.alarms, health?.problems ?? [], assess(overview).tells ?? []);
     patch(
       summary,
-      verdict(overview, health),
+      verdict(overview, problems),
       h("div", { class: "figures" }, figures(overview, samples)),
       missingNodes(unexplained),
       !error && memberChanges(overview),
-      alarmCard(overview.alarms),
+      problemCard(problems),
       !error && (health ? healthCard(health) : !!healthError && notice("warning", messageOf(healthError))),
     );
     patch(drawing, topology(nodes));
@@ -142,7 +124,7 @@ export function render(page) {
     signal,
     5000,
     async (run) => {
-      health = await get("health_summary", {}, run);
+      [health] = await Promise.all([get("health_summary", {}, run), loadActionTypes(run)]);
       draw();
     },
     (error) => {

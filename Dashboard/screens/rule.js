@@ -30,7 +30,7 @@ import { optionsCard } from "./rule/options.js";
 import { reviewOf } from "./rule/review.js";
 import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
 import { stateCard } from "./rule/state.js";
-import { versionSelect } from "./rule/version.js";
+import { versionField } from "./rule/version.js";
 
 /**
  * @param {Sample | null} sample
@@ -216,14 +216,16 @@ export async function render({ root, id, query, signal }) {
   const names = [
     field(t("Rule id"), bound(input({ readonly: !!rule, required: true }), draft.value, ["name"])),
     field(t("Description"), bound(input(), definition, ["description"])),
+    versionField(definition, latest),
   ];
   const left = h(
     "div",
     { class: "stack" },
+    card("", null, padded(h("div", { class: "fields rule-names" }, names))),
     card("SQL", tools, editor.element),
     card(t("Actions"), actions.addButton, actions.element),
-    card("", null, padded(h("div", { class: "fields" }, names), exports.element)),
     optionsCard(forms.rule, definition),
+    exports.element,
   );
   const problems = problemReporter(left, { check: (run) => problemsOf(edit(), run), signal });
   problems.element.className = "page-problems";
@@ -234,12 +236,8 @@ export async function render({ root, id, query, signal }) {
     problems.element,
     pageHeader(rule?.id ?? t("New rule"), {
       parent: [t("Rules"), href("rules")],
-      actions: [
-        versionSelect(definition, latest, update),
-        rule && savedControls(rule, isEditable),
-        session.isAdministrator && [button(t("Copy as YAML with test"), copyChecked), discard],
-        isEditable && guardedSave(button(t("Save"), () => problems.attempt(save), { class: "primary" }), signal),
-      ],
+      summary: rule && t("Version {n}", { n: saved.version }),
+      actions: rule && savedControls(rule, isEditable),
     }),
     restored,
     stored?.origin &&
@@ -260,6 +258,13 @@ export async function render({ root, id, query, signal }) {
       left,
       h("div", { class: "stack" }, sample.element, card(t("Result"), null, padded(result))),
     ),
+    (isEditable || session.isAdministrator) &&
+      h(
+        "div",
+        { class: "row end save-bar" },
+        session.isAdministrator && [button(t("Copy as YAML with test"), copyChecked), discard],
+        isEditable && guardedSave(button(t("Save"), () => problems.attempt(save), { class: "primary" }), signal),
+      ),
   );
   evaluate();
 }

@@ -37,11 +37,12 @@ function actions(rule) {
 }
 
 /** @param {Rule} rule */
-function title({ id, description, origin }) {
+function title({ id, description, origin, version }) {
+  const note = version && h("span", { class: "muted" }, " · ", t("Version {n}", { n: version }));
   return [
     h("strong", {}, h("a", { href: ruleURL(id) }, displayName(id))),
     description && h("small", { class: "muted brief", title: description }, description),
-    h("small", { class: "below wide" }, originLabel(origin)),
+    h("small", { class: "below wide" }, originLabel(origin), note),
   ];
 }
 
@@ -94,7 +95,13 @@ export function render(page) {
   const filters = filterBar(page, refresh, searchInput("search", t("Search by id, description or topic")));
   replace(
     page.root,
-    pageHeader(t("Rules"), { actions: [button(t("History"), () => showHistory(null, refresh)), create()] }),
+    pageHeader(t("Rules"), {
+      actions: [
+        h("a", { class: "button", href: href("topics", "", { tab: "transformations" }) }, t("Transformations")),
+        button(t("History"), () => showHistory(null, refresh)),
+        create(),
+      ],
+    }),
     card("", null, filters, list.element),
   );
 }

@@ -1,4 +1,4 @@
-// Live topics, retained and delayed messages, subscriptions and payload formats.
+// Live topics, retained and delayed messages, subscriptions, payload formats and transformations.
 
 import { t } from "../core/i18n.js";
 import { tabbedScreen } from "../components/tabbed.js";
@@ -7,6 +7,7 @@ import { explorer } from "./topics/explorer.js";
 import { payloadList } from "./topics/payloads.js";
 import { retainedList } from "./topics/retained.js";
 import { subscriptionList } from "./topics/subscriptions.js";
+import { transformationList } from "./topics/transformations.js";
 
 /** @param {Page} page */
 export function render(page) {
@@ -16,5 +17,6 @@ export function render(page) {
     delayed: [t("Delayed messages"), delayedList],
     subscriptions: [t("Subscriptions"), subscriptionList],
     payloads: [t("Payloads"), payloadList],
+    transformations: [t("Transformations"), transformationList],
   });
 }

@@ -14,6 +14,12 @@ rules:
     actions:
       - function: republish
         args: {topic: "alerts/${clientid}", payload: "${.}"}
+message_transformation:
+  transformations:
+    - name: stamp
+      topics: "stamped/#"
+      failure_action: drop
+      operations: [{key: payload.sender, value: clientid}]
 """
 }
 MARKUP = "<img src=x onerror=alert(1)><u>markup</u>"

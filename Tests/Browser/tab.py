@@ -87,7 +87,7 @@ class Tab:
         return self._scope().get_by_role("link", name=self.t(text), exact=True).first
 
     def field(self, label: str) -> Locator:
-        """A generated field is found by its key, which in Chinese has a label in front."""
+        """A generated field is found by its key, which has a label in front."""
         name = self.t(label) if label in CHINESE else label
         labelled = self._scope().get_by_label(name, exact=True).and_(self.page.locator("input, textarea, select"))
         return labelled.or_(self._scope().locator(f"[data-key={json.dumps(label)}]"))
@@ -153,6 +153,12 @@ class Tab:
 
     def copied(self) -> str:
         self.announces("Copied.")
+        return self.page.evaluate("navigator.clipboard.readText()")
+
+    def copy_selection(self, element: Locator) -> str:
+        """Selects all of an element, and copies it with the keyboard."""
+        element.select_text()
+        self.page.keyboard.press("Control+C")
         return self.page.evaluate("navigator.clipboard.readText()")
 
     def export(self) -> list[dict]:

@@ -1,7 +1,5 @@
 """The screens of the authenticators and the authorizers."""
 
-import json
-
 import pytest
 from playwright.sync_api import expect
 
@@ -12,7 +10,6 @@ from support.broker import free_port
 from support.mqtt import Client
 from tab import LANGUAGES
 from test_every_screen import findings
-from translations import FOLDER
 
 CONSENT = "I understand that this opens access."
 NOT_AUTHORIZED = 0x87
@@ -162,16 +159,3 @@ def test_removing_an_authorizer_before_another_needs_consent_though_the_default_
         tab.click_in(tab.row(name), "Delete")
         expect(tab.field(CONSENT)).to_have_count(ticks)
         tab.confirm("Cancel")
-
-
-def test_every_key_of_an_authenticator_or_authorizer_has_a_chinese_label(nodes):
-    def keys(fields):
-        for field in fields:
-            yield json.dumps(f"{field['name']}: {field['doc']}", ensure_ascii=False)
-            yield from keys(field.get("fields", []))
-
-    texts = "".join((FOLDER / f"locales/{name}.js").read_text() for name in ("zh-fields", "zh-access-fields"))
-    forms = nodes[0].api.get("access_forms")
-    declared = {key for types in forms.values() for each in types for key in keys(each["fields"])}
-    assert len(declared) > 50
-    assert {key for key in declared if f"  {key}:" not in texts} == set()

@@ -55,6 +55,7 @@ def tour(tab, message_id):
         (("topics",), {"tab": "delayed"}, []),
         (("topics",), {"tab": "subscriptions"}, []),
         (("topics",), {"tab": "payloads"}, []),
+        (("topics",), {"tab": "transformations"}, []),
         (("clients",), {}, []),
         (("clients", CLIENT_ID), {}, ["Ban"]),
         (("sources",), {}, []),
@@ -73,7 +74,7 @@ def tour(tab, message_id):
         (("access",), {"tab": "rules"}, ["Add access rules"]),
         (("access",), {"tab": "authenticators"}, ["Add an authenticator"]),
         (("access",), {"tab": "authorizers"}, ["Add an authorizer"]),
-        *((("access",), {"tab": name}, []) for name in ("check", "bans")),
+        *((("access",), {"tab": name}, []) for name in ("check", "refusals", "bans")),
         *((("system",), {"tab": name}, []) for name in ("listeners", "nodes", "alarms", "audit", "users")),
         (("system",), {"tab": "keys"}, ["New API key"]),
         (("system",), {"tab": "secrets"}, ["New secret"]),
@@ -144,9 +145,12 @@ def test_markup_and_url_characters_stay_text(nodes, open_tab, message_id, langua
     expect(tab.card("Session")).to_contain_text(MARKUP)
     tab.card("Subscriptions").get_by_role("link", name=TOPIC).click()
     expect(tab.field("Topic filter")).to_have_value(TOPIC)
-    expect(tab.rows.filter(has_text=tab.t("Published")).locator("td").last).to_have_text(MARKUP)
+    cells = tab.rows.filter(has_text=tab.t("Published")).locator("td")
+    expect(cells.last).to_have_text(MARKUP)
+    assert [tab.copy_selection(link) for link in cells.get_by_role("link").all()] == [message_id, CLIENT_ID, TOPIC]
     tab.search(message_id)
     expect(tab.card("Message").locator("pre")).to_have_text(MARKUP)
+    assert tab.copy_selection(tab.card("Message").get_by_role("link", name=TOPIC)) == TOPIC
     tab.search(CLIENT_ID)
     expect(tab.page.locator("h1")).to_have_text(CLIENT_ID)
 
@@ -160,6 +164,7 @@ def test_a_viewer_sees_no_payload_and_no_control_that_changes_anything(nodes, op
     routes = [("",), ("rules",), ("rules", "described"), ("actions",), ("webhooks", "refused"), ("actions", "refused")]
     routes += [("topics",), ("topics?tab=retained",), ("access",), ("access?tab=rules",), ("access?tab=bans",)]
     routes += [("system?tab=nodes",), ("system?tab=alarms",), ("archives",), ("flow",)]
+    routes += [("topics?tab=transformations",), ("access?tab=refusals",)]
     routes += [("messages",), ("clients",), ("clients", CLIENT_ID), ("messages", message_id)]
     for route in routes:
         tab.go(*route)

@@ -92,7 +92,8 @@ def test_the_flow_shows_chains_verdicts_and_rates(plant, open_tab):
     expect(tab.main.locator('[data-edge^="rule:presence > action:"]')).to_have_count(2)
     expect(tab.main.locator("g.back")).to_have_count(1)
     expect(box(tab, CHAIN[2])).to_contain_text("Feeds pager")
-    expect(box(tab, CHAIN[-1])).to_contain_text(re.compile("Failing.*400"))
+    expect(box(tab, CHAIN[-1])).to_contain_text(re.compile("Failing.*Webhook.*400"))
+    assert keys(tab.main.locator(".box.problem")) == {CHAIN[-1], "source:mqtt:commands", "rule:commands"}
     expect(box(tab, "rule:quiet-0")).to_contain_text("Idle")
     expect(box(tab, "source:mqtt:commands")).to_contain_text("Disconnected")
     expect(box(tab, "source:mqtt:spare")).to_contain_text("Not read")
@@ -228,6 +229,13 @@ def test_a_missing_node_and_a_join_are_named(plant, open_tab):
     expect(box(tab, "rule:quiet-7").locator(".rate")).to_have_text("–")
     tab.go("")
     tab.shows("n4@host is joining: it is copying")
+
+    amend("overview", "cluster", nodes=[{"node": "n1@host", "role": "core", "alive": True}])
+    tab.page.route("**/operations/node.info", lambda route: route.fulfill(json={"is_from_init": True}))
+    tab.go("")
+    tab.open_dialog("Add a node")
+    expect(tab.dialog).to_contain_text("sluice init add --core HOST")
+    expect(tab.dialog).not_to_contain_text("cluster join")
     tab.page.unroute_all(behavior="ignoreErrors")
 
 

@@ -17,10 +17,14 @@ from tab import LANGUAGES
 
 SECRET = "hunter2-hunter2"
 REQUIRED = "This field is required."
-INTERNAL = re.compile(r"KEY\d|~\d|<api|_WH_D|_AR_D|connectors\.\w+\.")
+INTERNAL = re.compile(r"KEY\d|~\d|<api|_WH_D|_AR_D|connectors\.\w+\.|sluice ctl")
 DESCRIBE = """async (problems) => {
     const { describeProblem } = await import("./components/problem-texts.js");
     return problems.map(describeProblem);
+}"""
+WORDS = """async (keys) => {
+    const { wordsOf } = await import("./components/key-texts.js");
+    return keys.map(([key, path]) => wordsOf(key, path));
 }"""
 
 
@@ -50,6 +54,41 @@ def declared(keys: list[dict], path=()):
 def check(node, kind: str, definition: dict, type="") -> list[dict]:
     edit = {"verb": "create", "key": {"kind": kind, "type": type, "name": "draft"}, "definition": definition}
     return node.api.post("operations/objects.check", [edit])["problems"]
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_every_declared_key_has_a_label_and_the_server_comes_first(node, open_tab, language):
+    tab = open_tab(node, language)
+    tab.go("new-rule")
+    forms = [*node.api.get("rule_forms").values()]
+    forms += [each["fields"] for types in node.api.get("access_forms").values() for each in types]
+    keys = [(key, ".".join(path)) for form in forms for path, key in declared(form)]
+    assert len(keys) > 500
+    words = tab.page.evaluate(WORDS, keys)
+    assert [path for (_, path), (label, _) in zip(keys, words, strict=True) if not label] == []
+    if language == "en":
+        labelled = tab.page.evaluate("async () => Object.keys((await import('./locales/en-fields.js')).default)")
+        names = {(key["name"], f"{key['name']}: {key['doc']}", ".".join(path.split(".")[-2:])) for key, path in keys}
+        assert set(labelled).difference(*names) == set()
+    else:
+        assert [path for (key, path), (_, hint) in zip(keys, words, strict=True) if hint == key["doc"] != ""] == []
+
+    expect(tab.main.locator("input, textarea").first).to_have_accessible_name(tab.t("Rule id"))
+    tab.open_dialog("Add an action")
+    tab.dialog.get_by_role("button", name="MySQL").click()
+    shown = tab.main.locator(".action-list [data-key]:visible")
+    expect(shown).to_have_count(5)
+    order = shown.evaluate_all("all => all.map((control) => control.dataset.key)")
+    assert order == ["server", "database", "username", "password", "sql"]
+    label = {"en": "User name username", "zh-CN": "用户名 username"}[language]
+    expect(tab.field("username")).to_have_accessible_name(label)
+    expect(tab.field("password")).to_have_accessible_description(re.compile(r"\$\{secret:NAME\}"))
+    for value, kind in (("${secret:DB}", "text"), (SECRET, "password")):
+        tab.field("password").fill(value)
+        expect(tab.field("password")).to_have_attribute("type", kind)
+    expect(tab.button("Save")).to_be_in_viewport()
+    test, following = tab.button("Test connection"), tab.main.get_by_text(tab.t("Send only when"))
+    assert following.bounding_box()["y"] - test.bounding_box()["y"] > test.bounding_box()["height"] + 8
 
 
 def test_every_declared_key_has_chinese_texts_and_errors(node, open_tab):
@@ -262,15 +301,40 @@ def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab
     receiver.fault = lambda *_: 400
     add_webhook([node], name, receiver.url)
     publish(node, f"{name}/a", ["{}"] * 5)
+    wait_for(lambda: len([alarm for alarm in node.ask("alarms activated") if name in alarm["name"]]) > 1)
     tab = open_tab(node)
     tab.go("actions", name)
     expect(tab.figure("Failed")).to_have_text("5")
     expect(tab.main.locator(".page-header [data-health]")).to_have_text("Failing")
     expect(tab.main.locator(".notice.bad").first).to_contain_text("Every row is refused")
-    tab.go("")
-    alarms = tab.card("Alarms").locator("li", has_text=name)
-    expect(alarms).to_contain_text(["Also: "])
-    expect(alarms).to_have_count(1)
+    assert not INTERNAL.search(tab.main.inner_text())
+    for each, cause in ((tab, "HTTP status 400"), (open_tab(node, "zh-CN"), "HTTP 状态码 400")):
+        each.go("")
+        problem = each.card("Problems").locator("li", has_text=name)
+        expect(problem).to_contain_text(each.t("Show the dead letters"))
+        expect(problem).to_contain_text(cause)
+        expect(each.main.get_by_text(name)).to_have_count(1)
+        assert not INTERNAL.search(each.main.inner_text())
+        text = problem.inner_text().replace(name, "").replace(node.api.get("overview")["node"], "")
+        words = set(re.findall("[A-Za-z]{2,}", text))
+        assert each.language == "en" or words == {"Webhook", "HTTP"}
+        problem.get_by_role("link", name=each.t("Show the dead letters")).click()
+        expect(each.card("Dead letters")).to_contain_text("HTTP 400 × 5")
+        each.go("system", tab="alarms")
+        expect(each.card("Active alarms")).to_contain_text(cause)
+        assert not INTERNAL.search(each.main.text_content())
+
+    texts = {
+        "a row keeps failing (HTTP status 500); fix the receiver, or run sluice ctl actions skip 'http:a~1'. 2 wait.": (
+            "A row keeps failing (HTTP status 500). 2 wait."
+        ),
+        "the rule a has failed. Next: sluice ctl rules show a": "The rule a has failed.",
+        "Fix http:a~1: sluice ctl actions show 'http:a~1'": "Fix a #1.",
+        "Purge the rest (sluice ctl dlq list), or wait": "Purge the rest, or wait.",
+        "It was removed. Next: sluice ctl cluster join n1": "It was removed. Next: sluice ctl cluster join n1.",
+    }
+    plain = "async (texts) => texts.map((await import('./components/node-texts.js')).plainText)"
+    assert tab.page.evaluate(plain, list(texts)) == list(texts.values())
 
 
 def test_lists_and_mappings_are_read_as_pasted_or_refused(node, open_tab):

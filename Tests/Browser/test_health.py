@@ -61,8 +61,11 @@ def codes(verdicts: dict[str, dict]) -> dict[str, tuple]:
 
 def cause(tab, health: dict) -> str:
     if tab.language == "en":
-        return health["message"].replace("action http:refused~1", "action refused #1")
-    return re.search(rf'health_{health["reason"]}: "(.*)"', (FOLDER / "locales/zh-codes.js").read_text())[1]
+        message = re.sub("; see sluice ctl .*?'\\.", ".", health["message"])
+        return message.replace("action http:refused~1", "action refused #1")
+    meaning = re.search(rf'health_{health["reason"]}: "(.*)"', (FOLDER / "locales/zh-codes.js").read_text())[1]
+    errors = {None: "", "HTTP status 400": "原因：HTTP 状态码 400。", "bad_argument": "原因：函数的参数无效。"}
+    return errors[health.get("detail")] + meaning
 
 
 def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
@@ -117,6 +120,8 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
             tab.go("actions", health="failing")
             expect(tab.rows).to_contain_text(["refused #1"])
             expect(tab.rows).to_have_count(1)
+            expect(tab.rows.get_by_role("switch")).to_be_checked()
+            expect(tab.rows.get_by_role("switch")).to_be_disabled()
             tab.go("rules", "broken")
             expect(tab.figure("Errors")).to_have_text("30")
             expect(tab.main.locator(".notice.bad")).to_contain_text("a republish, has failed")
@@ -126,3 +131,6 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
             tab.page.keyboard.press("Escape")
             tab.go("")
             expect(tab.card("Health").get_by_role("link", name="Failing")).to_have_text(["Failing 2", "Failing 1"])
+            expect(tab.card("Problems").locator("li")).to_have_count(2)
+            tabs[1].go("flow")
+            expect(tabs[1].main.locator(".box.action.problem")).to_contain_text(["Webhook · HTTP 状态码 400"])

@@ -67,6 +67,6 @@ def test_a_timeline_has_each_event_once_and_names_an_oversized_packet(node, open
     events = tab.main.locator(".timeline li")
     expect(events).to_have_count(2)
     expect(events.filter(has_text="above the size limit")).to_contain_text("9018 bytes exceeds the maximum of 4096")
-    tab.go("messages", client="camera")
+    tab.go("messages", client="camera", event="any")
     expect(tab.rows).to_have_count(2)
     tab.shows("The chart counts an event once for each archive that records it.")

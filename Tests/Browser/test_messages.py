@@ -93,12 +93,42 @@ def test_a_trace_shows_each_stage_and_leads_to_the_playground(nodes, tab, receiv
     tab.link("Open in the playground").click()
     expect(tab.card("Result")).to_contain_text("trace-writer")
 
+    publish(nodes[1], "traced/for-the-rule", ["{}"], "rule-feeder")
+    wait_for(lambda: len(receiver.accepted) == 2)
+    wait_for(lambda: len(nodes[0].api.post("archive/query", {"topic": "traced/for-the-rule"})["data"]) == 2)
+    tab.go("messages", client="rule-feeder")
+    expect(tab.rows.locator(".badge")).to_have_text(["Published"])
+    tab.field("Event").select_option("message.dropped")
+    tab.click("Search")
+    expect(tab.rows.locator(".badge")).to_have_text(["No subscribers"])
+    tab.rows.locator(".message-id").click()
+    expect(stages.last).to_contain_text("The rules took it.")
+
     with Client(nodes[1].port, unique()) as subscriber:
         subscriber.subscribe("untraced/#")
         publish(nodes[1], "untraced/a", ["{}"])
         subscriber.receive()
     tab.go("messages", archived(nodes[0].api, "untraced/a")[0]["id"])
     expect(stages.last).to_contain_text("Not recorded")
+
+
+def test_transformations_are_listed_in_order_and_traced(nodes, tab):
+    operations = [{"key": "topic", "value": "'moved/a, b'"}, {"key": "qos", "value": "0"}]
+    move = {"name": "move", "topics": "stamped/#", "failure_action": "ignore", "operations": operations}
+    nodes[0].api.post("message_transformations", move, 201)
+    publish(nodes[0], "stamped/a", ["{}", "not JSON"])
+    tab.go("messages", archived(nodes[0].api, "moved/#")[0]["id"])
+    changes = ["Set payload.sender", "Topic stamped/a → moved/a, b · QoS 1 → 0"]
+    expect(tab.main.locator(".step", has_text="Transformed")).to_contain_text(changes)
+    tab.main.get_by_role("link", name="stamp", exact=True).click()
+    rows = tab.main.get_by_role("group", name="Transformations").locator("tbody tr")
+    cells = ["1", "stamp", "stamped/#", "payload.sender ← clientid", "Reject", "2", "1"]
+    expect(rows.first.locator("td")).to_contain_text(cells)
+    expect(rows.last.locator("td")).to_contain_text(["2", "move", "Pass on", "1", "0"])
+    expect(tab.main.get_by_role("group", name="Latest errors of stamp")).to_contain_text("not JSON")
+    rows.last.get_by_role("switch").click()
+    expect(rows.last.get_by_role("switch")).not_to_be_checked()
+    nodes[0].api.delete("message_transformations/transformation/move")
 
 
 def test_a_trace_follows_a_message_into_its_windows(nodes, tab):
@@ -159,9 +189,20 @@ def test_a_new_node_has_empty_screens_and_gets_an_archive(lone_node, open_tab):
     tab.go("messages")
     tab.link("Create an archive").click()
     tab.fill({"Name": "flow", "trigger": "first/#"})
+    tab.field("Let clients subscribe to it as a stream").check()
     tab.click("Save")
     expect(tab.page.locator("h1")).to_have_text("flow")
-    publish(lone_node, "first", ["archived"])
+    tab.card("Streams").get_by_role("button", name="Copy").click()
+    assert (stream := tab.copied()) == "$stream/flow/first/#"
+    with Client(lone_node.port, "historian", version=5) as reader:
+        reader.subscribe(stream)
+        publish(lone_node, "first", ["archived"])
+        assert reader.message().payload == b"archived"
+        tab.go("clients", "historian")
+        expect(tab.card("Subscriptions").get_by_role("link")).to_have_text([stream, "Stream"])
+        tab.link("Stream").click()
+        expect(tab.row("flow").locator("td")).to_contain_text(["flow", "Yes"])
+        expect(tab.card("Streams")).to_contain_text(stream)
     archived(lone_node.api, "first")
     tab.go("messages")
     expect(tab.row("archived")).to_have_count(1)

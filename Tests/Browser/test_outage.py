@@ -1,5 +1,7 @@
 """What the overview says while things fail."""
 
+import re
+
 from playwright.sync_api import expect
 
 from scene import MARKUP, REFUSAL, add_webhook, publish
@@ -19,7 +21,10 @@ def test_the_overview_does_not_guess(own_nodes, open_tab, receiver):
     tab.go("")
     expect(tab.figure("Queued rows")).to_have_text("70")
     expect(tab.figure("Dead letters")).to_have_text("6")
-    expect(tab.main.locator(".verdict strong")).to_have_text("A receiver refuses every row")
+    problems = tab.card("Problems").locator("li")
+    expect(problems.get_by_role("link", name=re.compile("^(refused|slow)$"))).to_have_text(["refused", "slow"])
+    expect(problems.locator("strong").first).to_have_text("A receiver refuses every row")
+    expect(tab.main.locator(".verdict strong")).to_have_text(re.compile(r"^\d+ problems need attention$"))
 
     def rates_without_subscribers():
         api.publish("nobody", "x")
@@ -44,8 +49,12 @@ def test_the_overview_does_not_guess(own_nodes, open_tab, receiver):
     for label in ("Queued rows", "Dead letters"):
         expect(tab.figure(label)).to_have_text("Unknown")
     worst = ["The cluster has no quorum", "Persistent sessions are refused"]
-    expect(tab.card("Alarms").locator("li strong")).to_contain_text(worst)
-    expect(tab.card("Alarms").locator("li strong").first).to_have_text(worst[0])
+    tab.go("system", tab="alarms")
+    expect(tab.card("Active alarms").locator("li strong")).to_contain_text(worst)
+    expect(tab.card("Active alarms").locator("li strong").first).to_have_text(worst[0])
+    tab.go("")
+    expect(problems.filter(has_text="A node is down")).to_have_count(2)
+    expect(tab.main.get_by_text(worst[0], exact=True)).to_have_count(1)
     tab.go("actions")
     tab.shows("Unknown: the cores that count them are not available.")
     for screen in ("new-rule", "new-webhook"):

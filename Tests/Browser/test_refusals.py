@@ -23,5 +23,8 @@ def test_a_denied_message_is_shown_as_text(open_tab, language, cause):
         tab.row("tcp:default").get_by_role("button").click()
         expect(tab.dialog).to_contain_text("wrong/topic")
         tab.page.keyboard.press("Escape")
+        tab.go("clients")
+        tab.link("Refusals").click()
+        expect(tab.main.locator(".refusals")).to_contain_text("wrong/topic")
         tab.go("access", tab="authorizers")
         expect(tab.main.locator(".figure strong")).to_have_text(["0", "3", "3"])

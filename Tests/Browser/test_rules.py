@@ -53,7 +53,10 @@ def test_a_new_rule_has_version_2_and_a_saved_one_keeps_its_version(nodes, tab, 
     expect(tab.main.get_by_role("listbox").get_by_role("option").first).to_contain_text("BETWEEN")
     tab.click("Discard changes")
 
+    tab.go("rules", search=rule)
+    expect(tab.rows).to_contain_text(["Version 1"])
     tab.go("rules", rule)
+    expect(tab.main.locator(".page-header")).to_contain_text("Version 1")
     expect(tab.field("Rule version")).to_have_value("1")
     tab.field("SQL").fill(f'SELECT payload.none AS n FROM "{rule}/+"')
     expect(tab.card("Result")).to_contain_text('"n": "undefined"')

@@ -294,7 +294,6 @@ export default {
   "Use up to 128 letters, digits and _ - . Do not begin with - or a dot.": "最多 128 个英文字母、数字和 _ - .，不能以 - 或 . 开头。",
   "Used by": "使用者",
   "User name pattern": "用户名正则表达式",
-  Transformation: "消息转换",
   Validation: "验证",
   Value: "值",
   "With enable_authn: false, {listeners} will still accept every client.":
@@ -306,4 +305,8 @@ export default {
     "将断开 {n} 个未登录的客户端。",
   "{n} retained message matches {filter}. It is deleted on all nodes, and cannot be restored.|{n} retained messages match {filter}. They are deleted on all nodes, and cannot be restored.":
     "有 {n} 条保留消息匹配 {filter}。它们将从所有节点上删除，且无法恢复。",
+  Refusals: "拒绝记录",
+  "No refusals": "没有拒绝记录",
+  "Failed handshakes, and denied messages and subscriptions, appear here with their causes.":
+    "失败的握手、被拒绝的消息和订阅及其原因会显示在这里。",
 };

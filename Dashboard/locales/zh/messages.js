@@ -181,4 +181,27 @@ export default {
   "the connection reached its time limit": "连接已达到时长上限",
   "subscription identifiers are not supported": "不支持订阅标识符",
   "wildcard subscriptions are disabled": "通配符订阅已停用",
+  "Widen the time range, choose another event, or remove a filter.":
+    "请扩大时间范围、选择其他事件，或去掉某个筛选条件。",
+  "Its trace shows whether a rule took it.": "是否已由规则处理，请查看消息轨迹。",
+  "Topic {change}": "主题 {change}",
+  "Set the retain flag": "设置了保留标志",
+  "Cleared the retain flag": "清除了保留标志",
+  "Set {keys}": "设置了 {keys}",
+  Streams: "消息流",
+  Stream: "消息流",
+  "A client that subscribes to such a filter gets new messages. With the user property stream-offset set to earliest or -1h, it first gets the past ones.":
+    "客户端订阅这些过滤器即可收到新消息。把用户属性 stream-offset 设为 earliest 或 -1h，则会先收到历史消息。",
+  "Let clients subscribe to it as a stream": "允许客户端以消息流的方式订阅",
+  "A client that may subscribe to a topic can then read that topic's past messages too.":
+    "启用后，有权订阅某个主题的客户端也能读取该主题的历史消息。",
+  Transformations: "消息转换",
+  "No transformations": "没有消息转换",
+  Order: "顺序",
+  Sets: "设置的内容",
+  "On failure": "失败时",
+  "A transformation changes a message before rules, subscribers and archives get it.":
+    "消息转换在规则、订阅者和归档收到消息之前对其进行修改。",
+  "Define one under message_transformation in a rule file, or through the API.":
+    "请在规则文件的 message_transformation 下定义，或通过 API 创建。",
 };

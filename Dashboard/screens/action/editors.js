@@ -4,14 +4,15 @@ import { session } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
 import { draftOf } from "../../core/drafts.js";
 import { t } from "../../core/i18n.js";
-import { indexOfInline, keyOf, listObjects, shortFormSink } from "../../core/objects.js";
+import { indexOfInline, keyOf, listObjects, shortFormSink, write } from "../../core/objects.js";
 import { href, reopen } from "../../core/router.js";
 import { DRAFT_NAME, change, checkEdits, draftControls } from "../../components/changes.js";
 import { testedFields, withConnectionTest } from "../../components/connection-test.js";
-import { checkedForm, field, guardedSave, input, onEdit, select } from "../../components/form.js";
+import { checkbox, checkedForm, field, guardedSave, input, onEdit, select } from "../../components/form.js";
 import { card, fold, padded } from "../../components/layout.js";
 import { bound, groupFields, schemaFields } from "../../components/schema-form.js";
 import { announce, notice } from "../../components/states.js";
+import { isStream } from "../../components/streams.js";
 import { itemFields } from "../rule/action-fields.js";
 
 /** @typedef {{ forms: Forms, signal: AbortSignal }} Context */
@@ -87,6 +88,23 @@ function uploadFold(key, definition, isTestable) {
 }
 
 /**
+ * A stream without limits is written as `true`.
+ * @param {FormKey} key
+ * @param {Definition} definition the archive's
+ */
+function streamFields(key, definition) {
+  const own = { stream: typeof definition.stream === "object" ? definition.stream : undefined };
+  const { control, element } = checkbox(t("Let clients subscribe to it as a stream"), isStream(definition));
+  const limits = h("div", { hidden: !control.checked }, groupFields(key, own));
+  const oninput = () => {
+    limits.hidden = !control.checked;
+    write(definition, ["stream"], control.checked ? (own.stream ?? true) : "");
+  };
+  const warning = t("A client that may subscribe to a topic can then read that topic's past messages too.");
+  return h("div", { class: "stack tight", oninput }, element, h("small", { class: "muted" }, warning), limits);
+}
+
+/**
  * @param {StoredObject} archive
  * @param {Context} context
  */
@@ -101,10 +119,11 @@ export function archiveEditor(archive, { forms, signal }) {
     edits: [saving(keyOf("archive", name), value.definition, draft.base)],
     next: archive.name ? undefined : href("actions", shortFormSink("archive", name, type)),
   });
-  const upload = keys.find(({ name }) => name === "upload");
+  const [stream, upload] = ["stream", "upload"].map((wanted) => keys.find(({ name }) => name === wanted));
   const fields = [
     nameField(archive, value),
-    schemaFields(keys, value.definition, ["name", "enable", "upload"]),
+    schemaFields(keys, value.definition, ["name", "enable", "stream", "upload"]),
+    stream && streamFields(stream, value.definition),
     upload && uploadFold(upload, value.definition, !archive.origin),
   ];
   return settingsForm(archive, draft, fields, outcome, signal);

@@ -101,7 +101,7 @@ function entry(run, rows, isCut) {
         run.length > 1
           ? h("a", { href: all }, isCut ? t("at least {n} messages", { n }) : t("{n} message|{n} messages", { n }))
           : row.id && messageLink(row.id),
-        topics.slice(0, 2).map(topicLink),
+        topics.slice(0, 2).map((topic) => topicLink(topic)),
         topics.length > 2 && `+${topics.length - 2}`,
         h("span", {}, explanation(row, rows)),
       ),

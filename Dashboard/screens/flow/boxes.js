@@ -1,11 +1,13 @@
 // A box, and the panel of the selected one.
 
+import { repeatsAction } from "../../core/cluster-problems.js";
 import { h, joined } from "../../core/dom.js";
 import { NONE, number } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { healthCause, healthStates, healthText, needsAttention } from "../../components/health.js";
 import { icon } from "../../components/icon.js";
 import { shortened } from "../../components/links.js";
+import { errorText } from "../../components/node-texts.js";
 import { badge } from "../../components/states.js";
 
 /**
@@ -51,9 +53,27 @@ function fitted(name) {
   return h("span", { class: "levels", title: name }, levels);
 }
 
+/**
+ * A rule's box leaves the problem of an action to that action's box.
+ * @param {FlowBox} box
+ */
+export function hasProblem({ health }) {
+  return !!health && needsAttention(health) && !repeatsAction(health);
+}
+
 /** @param {FlowBox} box */
-function toneOf({ health }) {
-  return health && needsAttention(health) ? `problem ${healthStates()[health.state][0]}` : "";
+function toneOf(box) {
+  return box.health && hasProblem(box) ? `problem ${healthStates()[box.health.state][0]}` : "";
+}
+
+/**
+ * What it is, and its problem or else its description.
+ * @param {FlowBox} box
+ */
+function caption(box) {
+  const { health, kind } = box;
+  if (!health || !hasProblem(box)) return summary(box);
+  return joined([kind, health.detail ? errorText(health.detail) : healthCause(health)], " · ");
 }
 
 /**
@@ -66,11 +86,10 @@ function toneOf({ health }) {
  * @param {() => void} select
  */
 export function boxView({ key, box }, { isSelected, isDimmed, isTabStop, rate }, select) {
-  const { column, kind, name, url, health } = box;
+  const { column, kind, name, url } = box;
   const tabindex = isTabStop ? 0 : -1;
   // A filter may hide the other edges that end here.
   const isSum = box.previous.length > 1 && !!box.rate;
-  const cause = health && needsAttention(health) && healthCause(health);
   const label = [`${kind} ${name}`, stateBadge(box)?.textContent].filter(Boolean).join(t(", "));
   return h(
     "div",
@@ -82,7 +101,7 @@ export function boxView({ key, box }, { isSelected, isDimmed, isTabStop, rate },
       icon(box.icon),
       url ? h("a", { href: url, tabindex, "aria-label": name }, fitted(name)) : h("span", {}, fitted(name)),
     ),
-    h("p", {}, stateBadge(box), cause || summary(box)),
+    h("p", {}, stateBadge(box), caption(box)),
     column !== "input" &&
       box.previous.length > 0 &&
       h("span", { class: box.rate ? "rate moving" : "rate" }, isSum && h("span", { title: t("Total") }, "Σ"), rate),
@@ -107,7 +126,7 @@ export function panel(box, rate, controls) {
       h("div", { class: "row" }, controls),
     ),
     h("p", { class: "muted" }, summary(box)),
-    !!health?.message && h("p", { class: "lines" }, healthText(health)),
+    !!health?.message && healthText(health),
     h(
       "div",
       { class: "counters" },

@@ -23,6 +23,18 @@ const SOURCE_HEALTH = {
   disabled: "disabled",
 };
 
+/** @type {Map<string, import("../../components/icon.js").IconName>} by an action's type */
+const ICONS = new Map([
+  ["http", "webhooks"],
+  ["pgsql", "database"],
+  ["mysql", "database"],
+  ["redis", "key"],
+  ["influxdb", "series"],
+  ["archive", "messages"],
+  ["file", "file"],
+  ["disk_log", "file"],
+]);
+
 /**
  * @param {string} filter
  * @returns {Description}
@@ -50,7 +62,8 @@ function eventBox(topics) {
  */
 function sourceBox(id, source) {
   const state = source?.state ?? "unknown";
-  const reason = state === "disconnected" ? "source_disconnected" : "";
+  const message = source ? causeText(source) : "";
+  const [reason, detail] = state === "disconnected" ? ["source_disconnected", message] : [""];
   return {
     id: `source:${id}`,
     column: "input",
@@ -59,7 +72,7 @@ function sourceBox(id, source) {
     name: source?.object.name ?? id,
     url: source && href("sources", id),
     detail: source?.object.definition.parameters?.topic,
-    health: { state: SOURCE_HEALTH[state], reason, message: source ? causeText(source) : "", next: null },
+    health: { state: SOURCE_HEALTH[state], reason, message, detail, next: null },
     stateLabel: sourceStates()[state][1],
   };
 }
@@ -95,7 +108,7 @@ function sinkBox({ id, type, name, url, health, rate, success, queued, dead_lett
   return {
     id: `action:${id}`,
     column: "action",
-    icon: type === "http" ? "webhooks" : "deliveries",
+    icon: ICONS.get(type) ?? "deliveries",
     kind: typeTitle(type),
     name,
     url: href("actions", id),

@@ -7,6 +7,7 @@ import { href } from "../../core/router.js";
 import { archivedTopics, isArchived } from "../../components/archive.js";
 import { withShortPayload } from "../../components/payload.js";
 import { notice } from "../../components/states.js";
+import { includesMessages } from "./filters.js";
 
 const MAX_PAYLOAD = 200;
 
@@ -40,7 +41,7 @@ export function isBeyondTopics({ cause, event, until }) {
  */
 export async function followUnarchived(query, signal, collect) {
   const [filter, client, text] = [query.get("topic") ?? "#", query.get("client"), query.get("text") ?? ""];
-  const wantsMessages = (query.get("event") ?? "message.publish") === "message.publish" && !query.has("where");
+  const wantsMessages = includesMessages(query) && !query.has("where");
   if (!session.isAdministrator || !wantsMessages || isArchived(filter)) return;
   const blank = { event: "message.publish", username: "", peerhost: "", reason: "", node: "" };
   for await (const { messages, skipped } of followMessages(filter, signal)) {

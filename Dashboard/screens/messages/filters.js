@@ -6,6 +6,20 @@ import { field, input, select } from "../../components/form.js";
 import { periodForm, periodOf } from "../../components/period.js";
 
 const DEFAULT_RANGE = "15m";
+const ANY_EVENT = "any";
+
+/**
+ * Without a choice, the screen shows the messages themselves.
+ * @param {URLSearchParams} query
+ */
+function chosenEvent(query) {
+  return query.get("event") ?? "message.publish";
+}
+
+/** @param {URLSearchParams} query */
+export function includesMessages(query) {
+  return [ANY_EVENT, "message.publish"].includes(chosenEvent(query));
+}
 
 /**
  * The body of an archive query for the page's URL.
@@ -20,7 +34,7 @@ export function archiveQuery(query) {
     text: value("text"),
     where: value("where"),
     version: query.has("where") ? status.overview?.rule_version : undefined,
-    events: query.has("event") ? [value("event")] : undefined,
+    events: chosenEvent(query) === ANY_EVENT ? undefined : [chosenEvent(query)],
   };
 }
 
@@ -31,10 +45,11 @@ export function archiveQuery(query) {
 export function filterForm(page, search) {
   const text = (/** @type {string} */ name, placeholder = "") =>
     input({ name, placeholder, class: "mono", value: page.query.get(name) });
+  const kinds = { ...events(), [ANY_EVENT]: t("Any event") };
   return periodForm(page, DEFAULT_RANGE, search, [
     field(t("Topic filter"), text("topic", "#")),
     field(t("Client id"), text("client")),
-    field(t("Event"), select({ "": t("Any event"), ...events() }, page.query.get("event"), { name: "event" })),
+    field(t("Event"), select(kinds, chosenEvent(page.query), { name: "event" })),
     field(t("Contains text"), text("text")),
     session.isAdministrator && field(t("SQL condition"), text("where", "payload.temp > 40")),
   ]);

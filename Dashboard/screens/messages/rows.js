@@ -1,6 +1,6 @@
 import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
-import { eventOf, reason } from "../../core/vocabulary.js";
+import { eventOf, hadNoSubscribers, reason } from "../../core/vocabulary.js";
 import { clientLink, messageLink, timeLabel, topicLink } from "../../components/links.js";
 import { payloadPreview } from "../../components/payload.js";
 import { badge } from "../../components/states.js";
@@ -8,6 +8,7 @@ import { table } from "../../components/table.js";
 
 /** @param {ArchiveRow} row */
 function content(row) {
+  if (hadNoSubscribers(row)) return h("span", { class: "clip muted" }, t("Its trace shows whether a rule took it."));
   if (row.reason) return h("span", { class: "clip muted" }, reason(row.reason));
   return h("span", { class: "clip mono muted" }, payloadPreview(row, 200));
 }

@@ -1,12 +1,9 @@
 // What the state of the nodes means, and what to do about it.
 
-import { alarmGroups } from "../../core/alarms.js";
 import { h, joined } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { status } from "../../core/status.js";
-import { subjectOf } from "../../components/alarms.js";
 import { icon } from "../../components/icon.js";
-import { problemSubject, rootProblems } from "./verdicts.js";
 
 /** @typedef {Member & { status?: NodeStatus, isDown: boolean }} ClusterNode */
 
@@ -70,9 +67,10 @@ function resilience(counts, spare) {
 
 /**
  * @param {Overview} overview
- * @returns {{ tone: Tone, title: string, text: Child, next?: Child }}
+ * @returns {{ tone: Tone, title: string, text: Child, next?: Child, tells?: string[] }} `tells` has the kinds of the
+ *   alarms that say the same
  */
-function assess(overview) {
+export function assess(overview) {
   const { cluster } = overview;
   const nodes = members(overview);
   if (nodes.length === 1 && cluster.quorum !== false) {
@@ -100,6 +98,7 @@ function assess(overview) {
   if (cluster.quorum === false && cluster.missing_leader === "elsewhere") {
     return {
       tone: "bad",
+      tells: ["cluster_no_quorum"],
       title: t("{node} cannot reach the cluster's leader", { node: overview.node }),
       text: t("Other nodes have a leader. Check the network and the firewall at the cluster ports, in both directions."),
     };
@@ -107,6 +106,7 @@ function assess(overview) {
   if (cluster.quorum === false && cluster.missing_leader === "majority_down") {
     return {
       tone: "bad",
+      tells: ["cluster_no_quorum", "sessions_unavailable"],
       title: t("The cluster has no quorum"),
       text: t("{counts}. Persistent sessions, their messages and all changes are refused.", { counts }),
       next: [
@@ -120,6 +120,7 @@ function assess(overview) {
   if (cluster.quorum === false) {
     return {
       tone: "bad",
+      tells: ["cluster_no_quorum"],
       title: t("The cluster has no quorum"),
       text: t("The core nodes have no leader, so all changes are refused."),
       next: cluster.advice,
@@ -135,6 +136,7 @@ function assess(overview) {
   if (down.length) {
     return {
       tone: spare ? "warning" : "bad",
+      tells: ["node_down"],
       title: t("{nodes} is down|{nodes} are down", names(down)),
       text: resilience(counts, spare),
       next: t(
@@ -147,6 +149,7 @@ function assess(overview) {
   if (unfit.length) {
     return {
       tone: "warning",
+      tells: ["node_unfit"],
       title: t("{nodes} is unfit|{nodes} are unfit", names(unfit)),
       text: t("The other nodes serve the clients. The table of links, disks and clocks shows the fault."),
     };
@@ -160,12 +163,12 @@ function assess(overview) {
 }
 
 /**
- * The state of the nodes; or if they all run, the worst alarm, or else that something is failing.
+ * The state of the nodes; or if they all run, how many problems there are.
  * @param {Overview} overview
- * @param {HealthSummary | null} health
+ * @param {{ tone: Tone }[]} problems the worst first
  * @returns {ReturnType<typeof assess>}
  */
-function headline(overview, health) {
+function headline(overview, problems) {
   if (status.error) {
     return {
       tone: "bad",
@@ -176,31 +179,17 @@ function headline(overview, health) {
     };
   }
   const nodes = assess(overview);
-  const [worst, ...others] = alarmGroups(overview.alarms);
-  if (nodes.tone !== "good") return nodes;
-  if (worst) {
-    const parts = [
-      worst.subject && subjectOf(worst),
-      t("On {nodes}", { nodes: worst.raised.map(({ node }) => node).join(", ") }),
-      others.length > 0 && t("{n} more alarm|{n} more alarms", { n: others.length }),
-      members(overview).length > 1 && nodes.title,
-    ];
-    return { tone: worst.tone, title: worst.title, text: joined(parts, " · ") };
-  }
-  const kinds = health ? [health.rules, health.actions, health.listeners, health.subscribers] : [];
-  const isFailing = kinds.some(({ failing }) => failing > 0);
-  if (!health || !isFailing) return nodes;
-  const failing = rootProblems(health).filter((problem) => problem.health.state === "failing");
-  const text = joined([...failing.slice(0, 3).map(problemSubject), nodes.title], " · ");
-  return { tone: "warning", title: t("Something is failing; see Health below"), text };
+  if (nodes.tone !== "good" || !problems.length) return nodes;
+  const title = t("{n} problem needs attention|{n} problems need attention", { n: problems.length });
+  return { tone: problems[0].tone, title, text: nodes.title };
 }
 
 /**
  * @param {Overview} overview
- * @param {HealthSummary | null} health
+ * @param {{ tone: Tone }[]} problems the worst first
  */
-export function verdict(overview, health) {
-  const { tone, title, text, next } = headline(overview, health);
+export function verdict(overview, problems) {
+  const { tone, title, text, next } = headline(overview, problems);
   return h(
     "div",
     { class: `verdict ${tone}`, role: "status" },

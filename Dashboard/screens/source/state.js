@@ -1,10 +1,10 @@
 // The state of the sources in the whole cluster. One node subscribes for all, and the others are on standby.
 
-import { h } from "../../core/dom.js";
 import { NONE, number } from "../../core/format.js";
 import { gather, silentNodes } from "../../core/gather.js";
 import { t } from "../../core/i18n.js";
 import { listObjects } from "../../core/objects.js";
+import { errorText } from "../../components/node-texts.js";
 import { badge } from "../../components/states.js";
 
 /** @returns {Record<SourceSummary["state"], [Tone, string]>} the worst first */
@@ -81,13 +81,13 @@ export function causeText({ state, subscriber, object, connector }) {
 }
 
 /**
- * The same for a page. A subscriber's reason is in the node's English.
+ * The same for a page.
  * @param {SourceSummary} source
  */
 export function cause(source) {
   const text = causeText(source);
   if (!text || !source.subscriber) return text;
-  return [t("It cannot connect or subscribe, and keeps trying."), " ", h("span", { lang: "en" }, text)];
+  return [t("It cannot connect or subscribe, and keeps trying."), " ", errorText(text)];
 }
 
 /**

@@ -10,8 +10,8 @@ import { button } from "../../components/form.js";
 import { byHealth, healthBadge, healthRank, healthText } from "../../components/health.js";
 import { card } from "../../components/layout.js";
 import { loginCell } from "../../components/logins.js";
-import { refusalList } from "../../components/refusals.js";
-import { badge, notice } from "../../components/states.js";
+import { listenerRefusals } from "../../components/refusals.js";
+import { badge } from "../../components/states.js";
 import { listTable } from "../../components/table.js";
 
 /**
@@ -62,14 +62,10 @@ function nodeLines(listener) {
 }
 
 /** @param {Listener} listener */
-function refusalsButton({ id, refusals: { causes, unknown_nodes: unknown } }) {
+function refusalsButton({ id, refusals }) {
+  const { causes, unknown_nodes: unknown } = refusals;
   if (!causes.length) return null;
-  const show = () =>
-    openDialog(t("Refusals of {listener}", { listener: id }), [
-      unknown.length > 0 && notice("warning", t("The refusals of {nodes} are unknown.", { nodes: unknown.join(", ") })),
-      h("p", { class: "muted" }, t("Counted since each node started. On a public port, scanners cause some.")),
-      refusalList(causes),
-    ]);
+  const show = () => openDialog(t("Refusals of {listener}", { listener: id }), listenerRefusals(refusals));
   const label = t("{n} refusal|{n} refusals", { n: causes.reduce((sum, { count }) => sum + count, 0) });
   return h("small", { class: "below" }, button([unknown.length > 0 && "≥ ", label], show, { class: "link" }));
 }
@@ -79,7 +75,7 @@ function healthCell(listener) {
   const { health } = listener;
   return [
     healthBadge(health),
-    health.next && h("small", { class: "below wrap cause" }, healthText(health)),
+    health.next && h("small", { class: "below cause" }, healthText(health)),
     refusalsButton(listener),
   ];
 }

@@ -1,4 +1,4 @@
-// The declarations, validations and transformations, with their counts and their latest errors.
+// The declarations and validations, with their counts and their latest errors.
 
 import { get, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
@@ -6,12 +6,13 @@ import { NONE, number } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { card, padded } from "../../components/layout.js";
 import { clientLink, messageLink, timeLabel, topicLink, topicList } from "../../components/links.js";
+import { errorText } from "../../components/node-texts.js";
 import { emptyState, liveRegion, missingNodes } from "../../components/states.js";
 import { table } from "../../components/table.js";
 
 /** @param {PayloadCheck} check */
-function format({ kind, format: name, schema, message }) {
-  if (!name) return kind === "transformation" ? t("Transformation") : t("Validation");
+function format({ format: name, schema, message }) {
+  if (!name) return t("Validation");
   const type = [schema, message].filter(Boolean).join(" · ");
   return [name, type && h("small", { class: "below muted" }, type)];
 }
@@ -40,11 +41,11 @@ function checkTable(checks) {
 function problem({ path, reason, offset }) {
   const place = offset !== undefined && h("small", { class: "below muted" }, t("At byte {offset}", { offset }));
   if (!reason) return place || NONE;
-  return [path && [h("code", {}, path), " "], h("span", { lang: "en" }, reason), place];
+  return [path && [h("code", {}, path), " "], errorText(reason), place];
 }
 
 /** @param {PayloadCheck} check */
-function errorCard({ name, latest_errors: errors }) {
+export function errorCard({ name, latest_errors: errors }) {
   const title = t("Latest errors of {name}", { name });
   return card(
     title,
@@ -61,7 +62,8 @@ function errorCard({ name, latest_errors: errors }) {
 }
 
 /** @param {PayloadReport} report */
-function view({ payloads, missing_nodes: missing }) {
+function view({ payloads: all, missing_nodes: missing }) {
+  const payloads = all.filter(({ kind }) => kind !== "transformation");
   const content = payloads.length
     ? checkTable(payloads)
     : emptyState(

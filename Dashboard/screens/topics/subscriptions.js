@@ -5,6 +5,7 @@ import { filterBar, searchInput } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { clientLink, shortened } from "../../components/links.js";
 import { emptyState } from "../../components/states.js";
+import { splitStream } from "../../components/streams.js";
 import { pagedTable } from "../../components/table.js";
 
 const FILTERS = ["match_topic", "topic", "clientid"];
@@ -15,7 +16,7 @@ export function subscriptionList(page) {
   const columns = [
     [
       t("Topic filter"),
-      ({ topic }) => h("span", { class: "mono" }, shortened(topic)),
+      ({ topic }) => [h("span", { class: "mono" }, shortened(topic)), splitStream(topic).mark],
       "",
       ["topic", ({ topic, clientid }) => `${topic} ${clientid}`],
     ],
