@@ -123,7 +123,8 @@ extension Alarms {
             "rows_lost", .warning, .actions, about: .action,
             title: ("Rows were not delivered", "有数据未能投递"),
             meaning: (
-                "A full buffer has dropped rows, or expired, invalid or refused rows have become dead letters.",
+                "A full buffer has dropped rows, "
+                    + "or rows that were expired, invalid or refused have become dead letters.",
                 "有记录因缓冲区溢出、过期或被接收方拒绝而未能投递。请查看该动作的死信。"
             ),
             quietMinutes: 1,

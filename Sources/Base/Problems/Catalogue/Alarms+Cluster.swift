@@ -97,8 +97,8 @@ extension Alarms {
             "sessions_not_replicated", .problem, .nodes,
             title: ("Sessions are on one disk only", "会话只存在于一块磁盘上"),
             meaning: (
-                "For ten seconds, only one of several core nodes has stored sessions and acknowledged messages. "
-                    + "Keep it running, and check the others.",
+                "For ten seconds, only one core node has been a voter of the session log, "
+                    + "so sessions and their messages are only on its disk. Keep it running, and check the others.",
                 "已确认的消息目前只保存在一个核心节点的磁盘上。请检查其他核心节点。"
             )
         ) { node in
