@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 
 import cbor2
 
@@ -90,6 +91,7 @@ def test_the_files_run_in_a_broker(sluice, client, faulty_receiver):
     words, lines = shown("archive query")
     wait_for(lambda: command(broker, *words).stdout.splitlines() == lines, what="the archived row")
 
+    shutil.copytree(broker.folder / "rules", broker.folder / "draft")
     words = re.search(r"\nsluice (rules try .*)", PAGE)[1].split()
     result = run_sluice(*words, cwd=broker.folder)
     assert re.search(r"of \d+ messages would be refused", result.stdout + result.stderr), result

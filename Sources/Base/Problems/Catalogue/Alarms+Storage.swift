@@ -21,7 +21,8 @@ extension Alarms {
             "storage_damaged", .critical, .disk,
             title: ("The store is damaged", "存储已损坏"),
             meaning: (
-                "Stored data is corrupt or missing. A core node copies it from another one. If the message names the "
+                "Stored data is corrupt or missing. A core node of a cluster copies a damaged session store from another "
+                    + "one; other damaged data is lost. If the message names the "
                     + "Raft log, [replace the node](cluster.md#when-nodes-die). The alarm ends with a restart, or with "
                     + "`sluice ctl alarms deactivate storage_damaged`.",
                 "部分存储已损坏或缺失，可能有消息丢失。请检查磁盘。"

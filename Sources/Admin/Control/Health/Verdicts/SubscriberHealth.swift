@@ -25,7 +25,7 @@ extension Health {
             return Health(
                 .inflightFull,
                 "Its in-flight window of \(facts.maxInflight) is full, and further messages wait for acknowledgements.",
-                next: "Make the client acknowledge sooner, or raise mqtt.max_inflight and its Receive Maximum.")
+                next: "Make the client acknowledge sooner, or raise both its Receive Maximum and mqtt.max_inflight.")
         case .offline: return Health(.offline, "The client is offline.")
         case .working: return Health(.working, "It receives its messages.")
         default:
