@@ -70,3 +70,16 @@ def test_a_timeline_has_each_event_once_and_names_an_oversized_packet(node, open
     tab.go("messages", client="camera", event="any")
     expect(tab.rows).to_have_count(2)
     tab.shows("The chart counts an event once for each archive that records it.")
+
+
+def test_a_timeline_that_is_cut_leads_to_all_events(open_tab):
+    with brokers() as start:
+        node = serve(start, rules=archives(flow={"trigger": "shop/#"}))
+        publish(node, "shop/1", ["{}"] * 400, "busy")
+        query = {"client": "busy", "events": ["message.publish"], "limit": 1000}
+        wait_for(lambda: len(node.api.post("archive/query", query)["data"]) == 400)
+        tab = open_tab(node)
+        tab.go("clients", "busy")
+        tab.link("Search all").click()
+        expect(tab.field("Event")).to_have_value("any")
+        tab.page.close()

@@ -160,7 +160,7 @@ export function clientTimeline(page) {
               : t("Messages older than {time} are left out.", { time: messagesCut || "" }),
             h(
               "a",
-              { href: href("messages", "", { client: page.id, range: page.query.get("range") ?? "24h" }) },
+              { href: href("messages", "", { client: page.id, event: "any", range: page.query.get("range") ?? "24h" }) },
               t("Search all"),
             ),
           ),
