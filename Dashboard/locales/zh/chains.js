@@ -32,7 +32,7 @@ export default {
   "It is the last authenticator. Connected clients stay connected.": "这是最后一个认证器。已连接的客户端保持连接。",
   "It is the last authorizer, and the default is to allow. Every client can then publish and subscribe everywhere.":
     "这是最后一个授权器，且默认设置为允许。此后，任何客户端都可以发布和订阅任何主题。",
-  "Its settings and secrets are deleted on all nodes.": "它的设置和密钥将从所有节点上删除。",
+  "Its settings and secrets are deleted on all nodes.": "它的设置和机密将从所有节点上删除。",
   "No authenticator knows this user.": "所有认证器中都找不到此用户。",
   "No authenticators": "没有认证器",
   "No authorizers": "没有授权器",

@@ -17,7 +17,7 @@ export default {
   "All options": "全部选项",
   Always: "总是发送",
   "An action with this webhook's settings and secrets is created, which any rule can use. The webhook stays as it is.":
-    "将用此 Webhook 的设置和密钥创建一个动作，任何规则都可以使用。此 Webhook 保持不变。",
+    "将用此 Webhook 的设置和机密创建一个动作，任何规则都可以使用。此 Webhook 保持不变。",
   "An SQL condition, as after WHERE.": "SQL 条件，写法与 WHERE 之后相同。",
   "Any number of rules can send their rows to it.": "任意多条规则都可以把记录发给它。",
   "Any outcome": "全部结果",
@@ -187,8 +187,8 @@ export default {
   "The connection works. Subscribing and publishing were not tried.": "连接正常，未尝试订阅和发布。",
   "The connector changes for these too: {names}.": "连接器的修改也会影响：{names}。",
   "The copy has the same settings and secrets. It is disabled until you enable it.":
-    "副本具有相同的设置和密钥，在你启用之前保持停用。",
-  "The copy has the same settings and secrets. No rule uses it yet.": "副本具有相同的设置和密钥，暂时没有规则使用它。",
+    "副本具有相同的设置和机密，在你启用之前保持停用。",
+  "The copy has the same settings and secrets. No rule uses it yet.": "副本具有相同的设置和机密，暂时没有规则使用它。",
   "The key returns with its next message.": "收到该键的下一条消息时，它会重新出现。",
   "The largest {shown} of {count} groups": "最大的 {shown} 组，共 {count} 组",
   "The newest {shown} of {count}": "最新 {shown} 条，共 {count} 条",
