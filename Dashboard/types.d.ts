@@ -77,6 +77,10 @@ interface Alarm {
   kind: string;
   subject?: string;
   message: string;
+  cause: string;
+  remedy: string;
+  /** `objects` has at most ten lines of the form `KEY: CAUSE`. */
+  details: { error?: string; reason?: string; objects?: string[] };
   activated: boolean;
   activate_at: string;
   duration: number;

@@ -7,7 +7,7 @@ import { meaningOf, t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { icon } from "./icon.js";
 import { clientLink, displayName, payloadCheckLink, ruleLink, sinkLink } from "./links.js";
-import { causeSentence, errorsIn, originalText, plainText } from "./node-texts.js";
+import { causeSentence, englishText, errorText, nextStep, originalText } from "./node-texts.js";
 
 /** @param {{ about: string, subject: string }} problem */
 export function subjectOf({ about, subject }) {
@@ -20,15 +20,24 @@ export function subjectOf({ about, subject }) {
 }
 
 /**
+ * The error that an alarm gives as a field. Only the store's alarms have an error as their `reason`.
+ * @param {Alarm} alarm
+ */
+function errorOf({ kind, details }) {
+  return kind.startsWith("storage_") ? details.reason : details.error;
+}
+
+/**
  * The cause and the next step in the user's language.
  * @param {Alarm} alarm
+ * @param {string} [error] the one behind the cause
  * @returns {Child}
  */
-export function alarmText({ kind, message }) {
+export function alarmText(alarm, error = errorOf(alarm)) {
+  const { kind, cause, remedy } = alarm;
   const meaning = meaningOf(kind);
-  if (!meaning) return h("span", { lang: "en" }, plainText(message));
-  const error = errorsIn(message);
-  return [error && causeSentence(error), meaning, originalText(message)];
+  if (!meaning) return [englishText(cause), nextStep(remedy)];
+  return [error && causeSentence(errorText(error)), meaning, originalText(cause, remedy)];
 }
 
 /** @param {Alarm[]} raised one alarm, on the nodes that have raised it */

@@ -4,7 +4,7 @@ import { h } from "../core/dom.js";
 import { meaningOf, t } from "../core/i18n.js";
 import { sorted } from "../core/sorting.js";
 import { select } from "./form.js";
-import { causeSentence, errorText, originalText, plainText } from "./node-texts.js";
+import { causeSentence, englishText, errorText, nextStep, originalText, plainText } from "./node-texts.js";
 import { badge, notice } from "./states.js";
 
 /** @returns {Record<HealthState, [Tone, string]>} the worst first */
@@ -49,11 +49,11 @@ export function healthBadge(health) {
  * @returns {Child}
  */
 export function healthAdvice(health, title) {
-  const { reason, message, detail, next } = health;
+  const { reason, message, next } = health;
   let cause = healthCause(health);
   if (title) cause = cause.replace(`${title}: `, t("Cause: ")).replace(`${title}。`, "");
-  if (!meaningOf(`health_${reason}`)) return [cause, next && ` ${plainText(next)}`];
-  return [cause, needsAttention(health) && !detail && originalText(`${message} ${next ?? ""}`.trim())];
+  if (!meaningOf(`health_${reason}`)) return [englishText(cause), nextStep(next)];
+  return [cause, (needsAttention(health) || !!next) && originalText(message, next)];
 }
 
 /**

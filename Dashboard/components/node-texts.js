@@ -6,22 +6,56 @@ import ERRORS from "../locales/zh-errors.js";
 import { withDisplayNames } from "./links.js";
 
 /** The commands that a screen replaces. Others, such as `cluster join`, are the only way, and stay. */
-const COMMAND = "sluice ctl (?:actions|dlq|sources|payloads|acl|rules show|rules state|cluster status|alarms activated)";
-/** Anything up to a semicolon or the end of a sentence. */
-const CLAUSE = String.raw`(?:[^;.]|\.(?! |$))*`;
-const COMMAND_PHRASES = [
-  String.raw` \(${COMMAND}[^)]*\)`,
-  `(?<!Next): ${COMMAND}${CLAUSE}`,
-  String.raw`(?:; |\. Next: )${CLAUSE}?${COMMAND}${CLAUSE}`,
-].map((pattern) => new RegExp(pattern, "g"));
+const REPLACED = ["actions", "dlq", "sources", "payloads", "acl", "rules show", "rules state", "cluster status", "alarms activated"];
+/** A word in lower case is part of the sentence, unless it ends the text. */
+const ARGUMENT = String.raw`'[^']*'|<[^>]*>|[a-z]+$|(?![a-z]+(?:[\s,;)]|[.:](?: |$)))[^\s,;()]*[^\s,;().:]`;
+const COMMAND = `sluice (?:ctl [a-z]+(?: [a-z][a-z-]*)?|rules [a-z]+|doctor)(?: (?:${ARGUMENT}))*`;
+/** After "and see:", the command is the object of the sentence. */
+const TRAILING_COMMAND = new RegExp(String.raw`(?:^|(?<!and see): )(?=sluice ctl (?:${REPLACED.join("|")})\b)${COMMAND}$`);
 
 /**
- * In English, without commands and internal ids.
+ * @param {string} text
+ * @returns {string[]} prose and commands in turn, beginning and ending with prose that may be empty
+ */
+function sentenceParts(text) {
+  const parts = text
+    // Any other first word may be a name.
+    .replace(/^(?:an?|the|every|rows) /, (word) => word[0].toUpperCase() + word.slice(1))
+    .split(new RegExp(`(${COMMAND})`))
+    .map((part, index) => (index % 2 ? part : withDisplayNames(part)));
+  // A full stop would be copied with a command.
+  const end = parts.pop() ?? "";
+  return [...parts, end === "." ? "" : end.replace(/[^.]$/, "$&.")];
+}
+
+/**
+ * In English, with internal ids only in commands.
  * @param {string} text
  */
 export function plainText(text) {
-  const rest = withDisplayNames(COMMAND_PHRASES.reduce((left, phrase) => left.replace(phrase, ""), text));
-  return rest.replace(/^(?:an?|the|every|rows) /, (word) => word[0].toUpperCase() + word.slice(1)).replace(/[^.]$/, "$&.");
+  return sentenceParts(text).join("");
+}
+
+/**
+ * The same with its commands as code.
+ * @param {string} text
+ */
+export function englishText(text) {
+  return h("span", { lang: "en" }, sentenceParts(text).map((part, index) => (index % 2 ? h("code", {}, part) : part)));
+}
+
+/**
+ * An alarm's remedy or a verdict's next step on a line of its own, without a trailing command that a screen replaces.
+ * @param {string | null} text
+ */
+export function nextStep(text) {
+  const advice = text?.replace(TRAILING_COMMAND, "");
+  return advice ? stepLine(advice) : null;
+}
+
+/** @param {string} advice */
+function stepLine(advice) {
+  return [" ", h("div", {}, englishText(advice.replace(/^(?!sluice )[a-z]/, (letter) => letter.toUpperCase())))];
 }
 
 /**
@@ -35,23 +69,6 @@ export function errorText(detail) {
 }
 
 /**
- * The translatable errors that an English sentence names; empty if there are none.
- * @param {string} message
- */
-export function errorsIn(message) {
-  /** @type {string[]} */
-  const found = [];
-  let rest = message;
-  for (const [pattern, words] of ERRORS) {
-    const [error] = pattern.exec(rest) ?? [];
-    if (!error) continue;
-    found.push(error.replace(pattern, words));
-    rest = rest.replace(error, "");
-  }
-  return found.join(t(": "));
-}
-
-/**
  * What stands before a translated meaning.
  * @param {string} error
  */
@@ -60,10 +77,11 @@ export function causeSentence(error) {
 }
 
 /**
- * Folds away the English text, which has names and numbers that a translated meaning lacks.
- * @param {string} text
+ * Folds away the whole English text, which has names, numbers and commands that a translated meaning lacks.
+ * @param {string} cause
+ * @param {string | null} next
  */
-export function originalText(text) {
+export function originalText(cause, next) {
   const summary = h("summary", {}, t("The node's own words"));
-  return h("details", { class: "original" }, summary, h("span", { lang: "en" }, plainText(text)));
+  return h("details", { class: "original" }, summary, englishText(cause), next && stepLine(next));
 }

@@ -126,7 +126,7 @@ const HEALTH_REASONS = {
   health_action_paused: "该规则的某个动作已暂停。",
   health_action_unknown: "该规则的某个动作状态未知。",
   health_actions_disabled: "该规则的所有动作都已停用。",
-  health_cannot_start: "有节点无法运行该动作，它的记录会留在队列中。请查看告警中的原因。",
+  health_cannot_start: "有节点无法运行该动作，它的记录会留在队列中。请在该节点上修复。",
   health_buffer_full: "缓冲区已满，记录被丢弃或发布者被暂停。请恢复接收方，或调大缓冲区。",
   health_deliveries_failing: "投递持续失败。请检查接收方和动作的设置。",
   health_rows_lost: "最近有部分记录未能投递。请查看失败的请求和死信。",

@@ -3,6 +3,21 @@
 /** @type {[pattern: RegExp, replacement: string][]} the more specific first */
 export default [
   [/HTTP status (\d+)/, "HTTP 状态码 $1"],
+  // libcurl's wording depends on its version.
+  [/Could(?:n't| not) connect to server/, "无法连接服务器"],
+  [/Could(?:n't| not) resolve host ?name/, "无法解析主机名"],
+  [/Could(?:n't| not) resolve proxy name/, "无法解析代理的主机名"],
+  [/Timeout was reached/, "请求超时"],
+  [/SSL connect error/, "TLS 握手失败"],
+  [/SSL peer certificate or SSH remote key was not OK/, "服务器的证书未通过校验"],
+  [/Problem with the local SSL certificate/, "客户端证书无法使用"],
+  [/Problem with the SSL CA cert \(path\? access rights\?\)/, "无法读取 CA 证书"],
+  [/Server returned nothing \(no headers, no data\)/, "服务器未响应就关闭了连接"],
+  [/Failure when receiving data from the peer/, "接收数据失败"],
+  [/Failed sending data to the peer/, "发送数据失败"],
+  [/Transferred a partial file/, "响应不完整"],
+  [/Weird server reply/, "服务器的响应无效"],
+  [/the server closed the connection after the TLS handshake/, "服务器在 TLS 握手后关闭了连接"],
   [/cannot connect to the proxy/, "无法连接代理"],
   [/cannot connect to (\S*[^\s:;])/, "无法连接 $1"],
   [/cannot connect/, "无法连接"],

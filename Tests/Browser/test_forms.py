@@ -45,6 +45,14 @@ def marked(tab):
     return tab.main.locator("[aria-invalid], .field-error, .notice.bad")
 
 
+def prose(element) -> str:
+    """Its text without the commands, which are code."""
+    text = element.text_content()
+    for command in element.locator("[lang=en] code").all_text_contents():
+        text = text.replace(command, "", 1)
+    return text
+
+
 def declared(keys: list[dict], path=()):
     for key in keys:
         yield (*path, key["name"]), key
@@ -307,34 +315,25 @@ def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab
     expect(tab.figure("Failed")).to_have_text("5")
     expect(tab.main.locator(".page-header [data-health]")).to_have_text("Failing")
     expect(tab.main.locator(".notice.bad").first).to_contain_text("Every row is refused")
-    assert not INTERNAL.search(tab.main.inner_text())
+    assert not INTERNAL.search(prose(tab.main))
     for each, cause in ((tab, "HTTP status 400"), (open_tab(node, "zh-CN"), "HTTP 状态码 400")):
         each.go("")
         problem = each.card("Problems").locator("li", has_text=name)
         expect(problem).to_contain_text(each.t("Show the dead letters"))
         expect(problem).to_contain_text(cause)
-        expect(each.main.get_by_text(name)).to_have_count(1)
-        assert not INTERNAL.search(each.main.inner_text())
+        expect(problem).to_contain_text("fix the action or the receiver, and run sluice ctl dlq replay")
+        expect(problem).to_contain_text("5 dead letters are waiting.")
+        expect(each.main.get_by_text(name, exact=True)).to_have_count(1)
+        assert not INTERNAL.search(prose(each.main))
         text = problem.inner_text().replace(name, "").replace(node.api.get("overview")["node"], "")
         words = set(re.findall("[A-Za-z]{2,}", text))
         assert each.language == "en" or words == {"Webhook", "HTTP"}
         problem.get_by_role("link", name=each.t("Show the dead letters")).click()
         expect(each.card("Dead letters")).to_contain_text("HTTP 400 × 5")
         each.go("system", tab="alarms")
-        expect(each.card("Active alarms")).to_contain_text(cause)
-        assert not INTERNAL.search(each.main.text_content())
-
-    texts = {
-        "a row keeps failing (HTTP status 500); fix the receiver, or run sluice ctl actions skip 'http:a~1'. 2 wait.": (
-            "A row keeps failing (HTTP status 500). 2 wait."
-        ),
-        "the rule a has failed. Next: sluice ctl rules show a": "The rule a has failed.",
-        "Fix http:a~1: sluice ctl actions show 'http:a~1'": "Fix a #1.",
-        "Purge the rest (sluice ctl dlq list), or wait": "Purge the rest, or wait.",
-        "It was removed. Next: sluice ctl cluster join n1": "It was removed. Next: sluice ctl cluster join n1.",
-    }
-    plain = "async (texts) => texts.map((await import('./components/node-texts.js')).plainText)"
-    assert tab.page.evaluate(plain, list(texts)) == list(texts.values())
+        expect(each.card("Active alarms")).to_contain_text("last answer: HTTP status 400")
+        expect(each.card("Active alarms")).to_contain_text("and replay the dead letters")
+        assert not INTERNAL.search(prose(each.main))
 
 
 def test_lists_and_mappings_are_read_as_pasted_or_refused(node, open_tab):

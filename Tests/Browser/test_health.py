@@ -61,8 +61,7 @@ def codes(verdicts: dict[str, dict]) -> dict[str, tuple]:
 
 def cause(tab, health: dict) -> str:
     if tab.language == "en":
-        message = re.sub("; see sluice ctl .*?'\\.", ".", health["message"])
-        return message.replace("action http:refused~1", "action refused #1")
+        return health["message"].replace("action http:refused~1", "action refused #1")
     meaning = re.search(rf'health_{health["reason"]}: "(.*)"', (FOLDER / "locales/zh-codes.js").read_text())[1]
     errors = {None: "", "HTTP status 400": "原因：HTTP 状态码 400。", "bad_argument": "原因：函数的参数无效。"}
     return errors[health.get("detail")] + meaning

@@ -1,5 +1,7 @@
 """Every text has a Chinese translation."""
 
+import ctypes
+import os
 import re
 from collections import Counter
 
@@ -46,3 +48,27 @@ def test_every_sql_code_has_a_chinese_meaning():
     assert "SQL001" in codes
     explained = set(re.findall(r"^  (\w+):", (FOLDER / "locales/zh-codes.js").read_text(), re.MULTILINE))
     assert codes - explained == set()
+
+
+def swift_sources() -> str:
+    return "\n".join(path.read_text() for path in (ROOT / "Sources").rglob("*.swift"))
+
+
+def test_every_translated_error_is_one_of_the_node_or_its_libraries():
+    curl, libc = ctypes.CDLL("libcurl.so.4").curl_easy_strerror, ctypes.CDLL(None).gai_strerror
+    curl.restype = libc.restype = ctypes.c_char_p
+    errors = [text for code in range(135) for text in (os.strerror(code), curl(code).decode(), libc(-code).decode())]
+    known = "\n".join([*errors, swift_sources()])
+    patterns = re.findall(r"^  \[/(.*)/, ", (FOLDER / "locales/zh-errors.js").read_text(), re.MULTILINE)
+    assert "Timeout was reached" in patterns
+    assert [each for each in patterns if not re.search(each.replace(r"(\d+)", r"\S+"), known)] == []
+
+
+def test_the_commands_and_codes_that_the_overview_looks_for_are_the_nodes():
+    sources = swift_sources()
+    listed = re.search(r"REPLACED = \[(.*?)\]", (FOLDER / "components/node-texts.js").read_text(), re.DOTALL)[1]
+    texts = [f"sluice ctl {command}" for command in re.findall(r'"(.*?)"', listed)]
+    table = re.search(r"SAME_FAULT = \{(.*?)\}", (FOLDER / "core/cluster-problems.js").read_text(), re.DOTALL)[1]
+    texts += [f'"{code}"' for code in re.findall(r"\w+", table)]
+    assert "sluice ctl dlq" in texts and '"rows_blocked"' in texts
+    assert [text for text in [*texts, "and see: sluice ctl", " This affects "] if text not in sources] == []

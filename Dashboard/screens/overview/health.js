@@ -149,7 +149,6 @@ export function assess(overview) {
   if (unfit.length) {
     return {
       tone: "warning",
-      tells: ["node_unfit"],
       title: t("{nodes} is unfit|{nodes} are unfit", names(unfit)),
       text: t("The other nodes serve the clients. The table of links, disks and clocks shows the fault."),
     };
