@@ -54,7 +54,7 @@ export default {
   title_rule_state_unavailable: "有规则无法存储输入",
   source_disconnected: "MQTT 数据源无法连接或订阅，节点会继续重试。请检查远端 Broker 和连接器。",
   title_source_disconnected: "有数据源已断开",
-  rules_incomplete: "此节点无法运行部分规则，例如缺少密钥、查找表缺少某列或 Schema 缺少某字段。请在该节点上修复，然后重新加载规则。",
+  rules_incomplete: "此节点无法运行部分规则，例如缺少机密、查找表缺少某列或 Schema 缺少某字段。请在该节点上修复，然后重新加载规则。",
   title_rules_incomplete: "有节点无法运行部分规则",
   peer_rules_incomplete: "另一个节点无法运行某条规则或某个动作，例如缺少环境变量或文件。请在该节点上修复。",
   title_peer_rules_incomplete: "另一个节点无法运行部分规则",

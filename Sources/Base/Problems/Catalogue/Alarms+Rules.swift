@@ -40,7 +40,7 @@ extension Alarms {
             meaning: (
                 "A node cannot run some rules as written, because a secret, a table's column or a schema's "
                     + "field is missing.",
-                "此节点无法运行部分规则，例如缺少密钥、查找表缺少某列或 Schema 缺少某字段。请在该节点上修复，然后重新加载规则。"
+                "此节点无法运行部分规则，例如缺少机密、查找表缺少某列或 Schema 缺少某字段。请在该节点上修复，然后重新加载规则。"
             )
         ) {
             Wording(
