@@ -145,7 +145,7 @@ def test_markup_and_url_characters_stay_text(nodes, open_tab, message_id, langua
     expect(tab.card("Session")).to_contain_text(MARKUP)
     tab.card("Subscriptions").get_by_role("link", name=TOPIC).click()
     expect(tab.field("Topic filter")).to_have_value(TOPIC)
-    cells = tab.rows.filter(has_text=tab.t("Published")).locator("td")
+    cells = tab.rows.filter(has_text=tab.t("Published")).filter(has_text=message_id).locator("td")
     expect(cells.last).to_have_text(MARKUP)
     assert [tab.copy_selection(link) for link in cells.get_by_role("link").all()] == [message_id, CLIENT_ID, TOPIC]
     tab.search(message_id)

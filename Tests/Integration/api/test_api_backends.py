@@ -274,4 +274,4 @@ def test_clients_that_share_a_system_topic_keep_their_events(cluster, client):
 
 def test_a_subscription_to_an_emqx_queue_gets_a_warning(node, client):
     client(node).subscribe("$q/t/#")
-    node.wait_for_output("EMQX queue or stream")
+    node.wait_for_output("subscribed to an EMQX queue")
