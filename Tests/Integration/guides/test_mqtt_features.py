@@ -59,7 +59,7 @@ def test_the_system_topics_are_those_of_a_node(sluice, client):
     unreachable = webhook_rule("hook", "h/#", f"http://127.0.0.1:{free_port()}/")
     broker = sluice({"sys_topics": settings}, {"hook.yaml": unreachable})
     names = {
-        "<gauge>": re.findall(r"`(.*?)`", re.search(r"The gauges are (.*?)\. ", PAGE, re.S)[1]),
+        "<gauge>": re.findall(r"`(.*?)`", re.search(r"The gauges are (.*?)\[`sys_topics", PAGE, re.S)[1]),
         "<counter>": [name.replace(".", "/") for name in counters(broker.ask("broker metrics"))],
         "<clientid>": ["device"],
     }
