@@ -2,6 +2,7 @@
 
 import email.utils
 import json
+import shlex
 import socketserver
 import ssl
 import threading
@@ -204,6 +205,17 @@ def test_a_run_of_refusals_raises_an_alarm_until_a_success(sluice, client, fault
     assert "HTTP status 400" in message and "dlq replay" in message
     publish(publisher, "r", [0])
     wait_for(lambda: "rows_refused:http:r~1" not in alarms(node))
+
+
+def test_the_alarm_s_replay_command_reaches_another_node_s_dead_letters(cluster, client, faulty_receiver):
+    receiver = faulty_receiver(lambda _, number: 400 if number < 3 else None)
+    hook = {"url": receiver.url, "buffer": {"replicate": "never"}}
+    first, second = cores(cluster, "n1", "n2", rules=rules({"r": hook}))
+    publish(client(second), "r", [1, 2, 3])
+    message = alarm_message(second, "rows_refused:http:r~1")
+    wait_for_ends(second, "r", 0, 3)
+    first.ctl(*shlex.split(message.partition("sluice ctl ")[2]))
+    wait_for(lambda: [request.json["n"] for request in receiver.accepted] == [1, 2, 3])
 
 
 def test_a_response_is_read_on_a_connection_that_reuses_a_closed_ones_descriptor(sluice, client, faulty_receiver):

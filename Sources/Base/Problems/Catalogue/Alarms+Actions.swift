@@ -13,7 +13,7 @@ extension Alarms {
                 "接收方连续拒绝了多条记录。请查看最近一次响应，修复动作或接收方，然后重放死信。"
             ),
             remedy: "Fix the action or the receiver, and replay the dead letters: "
-                + "sluice ctl dlq replay --action <action>"
+                + "sluice ctl dlq replay --all-nodes --action <action>"
         ) { lastAnswer in
             Wording(cause: "every row is refused (last answer: \(lastAnswer))")
         }
