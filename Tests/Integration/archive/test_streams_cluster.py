@@ -7,7 +7,7 @@ import time
 import pytest
 
 from support.archive import archives, query
-from support.cluster import cores, rule_ids, wait_for_nodes
+from support.cluster import cores, join, name, rule_ids, wait_for_nodes
 from support.mqtt import Client, Closed
 from support.streams import PahoReader, history, payloads
 from support.waiting import wait_for
@@ -142,3 +142,29 @@ def test_readers_get_what_was_acknowledged_through_moves_kills_and_retention(clu
     for payload in missing:
         _, began, ended = story.sent[0][payload]
         assert any(since <= ended and began <= until for since, until in periods), (payload, offline.gaps)
+
+
+@pytest.mark.failure_detection
+def test_messages_that_only_a_removed_replicant_had_are_a_gap(cluster, client):
+    [core, *_] = streaming(cluster, copies=1)
+    replicant = cluster("r", role="replicant")
+    join(replicant, core)
+    reports = core.data / "archive-copies/.reports"
+    wait_for(lambda: any(name(replicant) in report.read_text() for report in reports.glob("*.json")))
+    began = time.time()
+    client(replicant).publish_all("chat/1", ["lost"], qos=1)
+    ended = time.time()
+    replicant.kill()
+    client(core).publish_all("chat/1", ["kept"], qos=1)
+
+    def read():
+        with client(core, version=5) as reader:
+            messages, gaps = history(reader, "$stream/flow/chat/#")
+        assert payloads(messages) == ["kept"]
+        return gaps
+
+    assert [gap["cause"] for gap in read()] == ["node_down"]
+    wait_for(lambda: core.ctl("cluster", "force-leave", name(replicant), check=False).returncode == 0)
+    [gap] = wait_for(lambda: [gap for gap in read() if gap["cause"] == "node_lost" and gap["until"]])
+    since, until = (datetime.datetime.fromisoformat(gap[end]).timestamp() for end in ("since", "until"))
+    assert since <= began and ended <= until
