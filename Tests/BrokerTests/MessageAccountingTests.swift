@@ -114,6 +114,9 @@ private final class AccountingRun {
 
     private func publish(_ topic: String, count: Int) throws {
         let filters = node.clients.map { $0.subscriptions.map(\.filter) }
+        // An ended session's filters leave the session log a commit later. Until then, a message for them has a route.
+        let topics = Set(filters.joined().map { $0.trimmingPrefix("$share/g/") })
+        try wait("the routes are current") { node.statistics.contains { $0 == ("topics.count", topics.count) } }
         let sessions = filters.count { $0.contains(topic) || $0.contains("t/#") }
         let groups = filters.contains { $0.contains("$share/g/\(topic)") } ? 1 : 0
         accepted += count * max(1, sessions + groups)
