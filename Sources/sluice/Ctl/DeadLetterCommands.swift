@@ -3,6 +3,37 @@ import ArgumentParser
 import Buffers
 import Control
 
+/// A command that also says which dead letters of other nodes it has left out.
+protocol DeadLetterCommand: NodeCommand where Selection == ClusterTarget {
+    var filter: DeadLetterCommands.Filter { get }
+    func perform(on node: NodeSession) throws
+}
+
+extension DeadLetterCommand {
+    func run(on node: NodeSession) throws {
+        guard !target.allNodes else { return try perform(on: node) }
+        let others: Gathered<[DeadLetterOperations.Group]>
+        do throws(ControlError) {
+            others = try node.client.run(DeadLetterOperations.elsewhere, filter.query(target))
+        } catch {
+            // A node of version 0.4.0 or earlier lacks the operation.
+            guard error.kind == .notFound else { throw error }
+            return try perform(on: node)
+        }
+        defer {
+            let counts = others.answers.filter { !$0.value.isEmpty }.map { answer in
+                "\(answer.value.reduce(0) { $0 + $1.count }.counting("dead letter")) on \(answer.node)"
+            }
+            if !counts.isEmpty {
+                Problems.print(line: "Not included: \(counts.joined(separator: ", ")). Add --all-nodes.")
+            }
+            // The command itself reports an invalid filter.
+            node.warn(ofMissing: others.failures.filter { ![.notFound, .invalid].contains($0.error.kind) }.map(\.node))
+        }
+        try perform(on: node)
+    }
+}
+
 struct DeadLetterCommands: ParsableCommand {
     static let configuration = group(
         "dlq", "Dead letters: rows that failed or whose action was removed, and messages on which a rule failed.",
@@ -25,13 +56,13 @@ struct DeadLetterCommands: ParsableCommand {
         }
     }
 
-    struct List: NodeCommand {
+    struct List: DeadLetterCommand {
         static let configuration = command("list", "Count dead letters by action and cause.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Flag(help: "With --json, include the dead letters of all rules.") var withRules = false
 
-        func run(on node: NodeSession) throws {
+        func perform(on node: NodeSession) throws {
             // Scripts take the unfiltered JSON for the list of undelivered rows.
             let listsRules = !node.isJSON || withRules || filter.sink != nil || filter.id != nil
             var unlisted = 0
@@ -59,13 +90,13 @@ struct DeadLetterCommands: ParsableCommand {
         }
     }
 
-    struct Show: NodeCommand {
+    struct Show: DeadLetterCommand {
         static let configuration = command("show", "Show the latest dead letters with request and response.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Option(help: "How many to show, up to 1000.") var limit = 10
 
-        func run(on node: NodeSession) throws {
+        func perform(on node: NodeSession) throws {
             try node.show(DeadLetterOperations.show, filter.query(target, limit: limit), json: \.data) { page in
                 let more =
                     page.count > page.data.count
@@ -75,7 +106,7 @@ struct DeadLetterCommands: ParsableCommand {
         }
     }
 
-    struct Replay: NodeCommand {
+    struct Replay: DeadLetterCommand {
         static let configuration = command(
             "replay", "Requeue dead letters for their actions, or evaluate them again for their rules.")
         @OptionGroup var target: ClusterTarget
@@ -83,7 +114,7 @@ struct DeadLetterCommands: ParsableCommand {
         @Option(help: "Send them to this action instead of the original one.") var to: String?
         @Flag(help: "Only show what would be done.") var dryRun = false
 
-        func run(on node: NodeSession) throws {
+        func perform(on node: NodeSession) throws {
             var isIncomplete = false
             var query = filter.query(target, dryRun: dryRun)
             query.to = to
@@ -100,13 +131,13 @@ struct DeadLetterCommands: ParsableCommand {
         }
     }
 
-    struct Purge: NodeCommand {
+    struct Purge: DeadLetterCommand {
         static let configuration = command("purge", "Delete dead letters.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Flag(help: "Only show what would be done.") var dryRun = false
 
-        func run(on node: NodeSession) throws {
+        func perform(on node: NodeSession) throws {
             try node.show(DeadLetterOperations.purge, filter.query(target, dryRun: dryRun)) {
                 "\(dryRun ? "Would delete" : "Deleted") \(letters($0.purged)).\n"
             }

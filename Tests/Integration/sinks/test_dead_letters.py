@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from support.cluster import cores, name
 from support.doctor import examine, only
 from support.rule_texts import sink_lines, webhook_rule
 from support.waiting import wait_for
@@ -180,3 +181,27 @@ def test_forwarding_in_a_circle_ends_in_the_queue(sluice, client, faulty_receive
     publish(client(broker), 1)
     wait_for_letters(broker, {("http:other", "HTTP 400"): 1})
     assert len(receiver.seen) == 2
+
+
+def test_each_command_names_the_other_nodes_dead_letters_that_it_leaves_out(cluster, client, faulty_receiver):
+    url = faulty_receiver(lambda *_: 400).url
+    rules = {
+        kind: {
+            "sql": 'SELECT payload FROM "h/#"',
+            "actions": [{"webhook": {"url": url, "buffer": buffer}}],
+        }
+        for kind, buffer in {"local": {"replicate": "never"}, "replicated": {}}.items()
+    }
+    nodes = cores(cluster, "n1", "n2", "n3", rules={"hooks.yaml": json.dumps({"version": 1, "rules": rules})})
+    first, second, third = nodes
+    publish(client(second), 2)
+    wait_for(lambda: sum(groups(second, "--replicated=included").values()) == 4)
+
+    note = f"Not included: 2 dead letters on {name(second)}. Add --all-nodes.\n"
+    for command in (["list"], ["show", "--json"], ["replay", "--dry-run"], ["purge", "--dry-run"]):
+        assert [node.ctl("dlq", *command).stderr for node in nodes] == [note, "", note]
+        assert first.ctl("dlq", *command, "--all-nodes").stderr == ""
+        assert first.ctl("dlq", *command, "--action", "replicated").stderr == ""
+
+    second.kill()
+    wait_for(lambda: f"incomplete: {name(second)} did not answer" in third.ctl("dlq", "list", check=False).stderr)

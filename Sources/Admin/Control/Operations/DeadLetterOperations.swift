@@ -27,6 +27,7 @@ package struct DeadLetterQuery: ControlMessage {
         /// A node that does not lead asks the leader.
         case included
         case only
+        case excluded
     }
 
     package init(
@@ -114,7 +115,7 @@ package enum DeadLetterOperations {
     private static let maxReplayLimit = 1_000_000
 
     static let all: [any AnyControlOperation] =
-        [groups, show, replay, purge, ReplicatedLetterAccess.isLeader] + LetterEvaluation.all
+        [groups, elsewhere, show, replay, purge, ReplicatedLetterAccess.isLeader] + LetterEvaluation.all
 
     /// By sink and cause.
     package static let groups: ControlOperation<DeadLetterQuery, [Group]> = ControlOperation<DeadLetterQuery, [Group]>
@@ -129,6 +130,16 @@ package enum DeadLetterOperations {
                 }.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)
             }
         }.slow
+
+    /// The letters that only the other nodes have, which an operation on this node leaves out.
+    package static let elsewhere = ControlOperation<DeadLetterQuery, Gathered<[Group]>>.query("dlq.elsewhere") {
+        plane, caller, query in
+        var local = query
+        local.replicated = .excluded
+        // The same number on another node is another letter.
+        let others = query.hasLocalNumber ? [] : plane.members.filter { $0 != plane.node.name }
+        return try plane.gather(groups.with(peerTimeout: .seconds(4)), local, as: caller, on: others)
+    }
 
     private static func localGroups(_ plane: ControlPlane, _ caller: Caller, _ query: DeadLetterQuery) throws -> [Group]
     {
@@ -303,7 +314,12 @@ package enum DeadLetterOperations {
         }
         var filter = DeadLetterFilter()
         filter.id = query.id
-        filter.isReplicatedOnly = query.replicated == .only
+        filter.isReplicated =
+            switch query.replicated {
+            case .only: true
+            case .excluded: false
+            case .included, nil: nil
+            }
         filter.sinks = try query.sink.map { name throws(ControlError) in try sinks(named: name, plane) }
         filter.cause = query.cause
         filter.exactCause = query.exactCause

@@ -22,8 +22,8 @@ package struct DeadLetterFilter: Sendable {
     /// Milliseconds since 1970.
     package var since = Int64.min
     package var until = Int64.max
-    /// Leaves out the node's own dead letters.
-    package var isReplicatedOnly = false
+    /// False for only the node's own dead letters, and nil for both kinds.
+    package var isReplicated: Bool?
 
     package init() {}
 

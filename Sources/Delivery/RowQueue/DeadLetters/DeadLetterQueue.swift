@@ -145,7 +145,7 @@ package final class DeadLetterQueue: Sendable {
         matching filter: DeadLetterFilter, _ body: ([DeadLetter]) throws(SinkFailure) -> Bool
     ) throws(SinkFailure) {
         enforceLimits()
-        for source in sources where source.log.isShared || !filter.isReplicatedOnly {
+        for source in sources where filter.isReplicated.map({ $0 == source.log.isShared }) ?? true {
             defer { countDamaged(in: source) }
             guard try forEachPage(ofRulesIn: source, matching: filter, body) else { return }
             guard filter.owners.contains(.actions) else { continue }
