@@ -28,6 +28,9 @@ import Testing
 /// Random actions of four clients. A message is accepted once for each session or group that subscribes, and at least
 /// once. It is delivered when it is acknowledged, or with QoS 0 when it is sent.
 private final class AccountingRun {
+    /// No other subscription has its topic filter, so `topics.count` shows whether the group has a route.
+    private static let groupFilter = "$share/g/+/0"
+
     private let node: BrokerNode
     private let port: Int
     private let publisher: TestClient
@@ -50,7 +53,7 @@ private final class AccountingRun {
         switch pick(14) {
         case 0, 1: try connect(id, cleanStart: false, expiry: pick(2) == 0 ? 0 : 3600)
         case 2: try connect(id, cleanStart: true, expiry: pick(2) == 0 ? 0 : 3600)
-        case 3, 4: try subscribe(id, to: ["t/0", "t/1", "t/#", "$share/g/t/0"][pick(4)])
+        case 3, 4: try subscribe(id, to: ["t/0", "t/1", "t/#", Self.groupFilter][pick(4)])
         case 5: try disconnect(id)
         case 6: clients[id]?.acknowledges.toggle()
         case 7:
@@ -115,10 +118,10 @@ private final class AccountingRun {
     private func publish(_ topic: String, count: Int) throws {
         let filters = node.clients.map { $0.subscriptions.map(\.filter) }
         // An ended session's filters leave the session log a commit later. Until then, a message for them has a route.
-        let topics = Set(filters.joined().map { $0.trimmingPrefix("$share/g/") })
+        let topics = Set(filters.joined())
         try wait("the routes are current") { node.statistics.contains { $0 == ("topics.count", topics.count) } }
         let sessions = filters.count { $0.contains(topic) || $0.contains("t/#") }
-        let groups = filters.contains { $0.contains("$share/g/\(topic)") } ? 1 : 0
+        let groups = topic == "t/0" && topics.contains(Self.groupFilter) ? 1 : 0
         accepted += count * max(1, sessions + groups)
         for index in 1...count {
             publisher.publish(topic, "m", qos: index < count && pick(3) == 0 ? .atMostOnce : .atLeastOnce)
