@@ -88,7 +88,7 @@ let commandLine = [
             "Access", "AccessBackends", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control",
             "EMQXImport", "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership",
             "Mesh", "NodeConfig", "OfflineRules", "Problems", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
-            "RuleTools", "Setup", "Topics", "CCrypto", "CHangUp", log,
+            "RuleTools", "Setup", "Topics", "CCrypto", "CHangUp", "CLinux", log,
             .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),

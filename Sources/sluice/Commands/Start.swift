@@ -24,6 +24,7 @@ struct Start: AsyncParsableCommand {
         // Until the services listen for them: no client has been let in, and what is on disk is right at any moment.
         for ending in [SIGTERM, SIGINT] { signal(ending) { _ in _exit(0) } }
         NameServers.askSooner()
+        Allocator.returnLargeBuffers()
         let file = Configuration.locate(config).map { URL(fileURLWithPath: $0).path }
         let configuration = try Configuration.enter(config)
         LogSettings.Level.current = configuration.log.level

@@ -1,6 +1,7 @@
 // Linux headers that the Glibc module lacks, and system calls that it hides. No _GNU_SOURCE: it would define types
 // otherwise than that module does.
 #include <fcntl.h>
+#include <malloc.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/inotify.h>
