@@ -139,6 +139,13 @@ def test_rows_that_always_meet_retry_when_are_isolated_and_named(broker, faulty_
     rows = [-1 if n in bad else n for n in range(64)]
     hook = Hook(broker, receiver.url, rows, batch={"max_messages": 64}, order=order, **CONDITIONS)
     hook.wait_for(success=good, failed=0)
+
+    def rows_declined_alone() -> int:
+        ids = [request.headers["Webhook-Id"] for request in receiver.seen if request.json == [{"n": -1}]]
+        return sum(ids.count(one) > 1 for one in set(ids))
+
+    # Only a success that follows a row's own failure shows that the row is at fault.
+    wait_for(lambda: rows_declined_alone() == len(bad))
     hook.publish("other", 1).wait_for(success=good + 1)
     hook.alarm("row_stuck")
     assert broker.ask("sinks show", hook.id)["status"] == "connected"
