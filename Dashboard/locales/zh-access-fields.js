@@ -23,7 +23,10 @@ export default {
   "disconnect_after_expire: Whether the client is disconnected when its token expires; if not, it loses the token's permissions.":
     ["过期后断开连接", "令牌过期时是否断开客户端；若不断开，客户端将失去令牌授予的权限。"],
   "dk_length: The pbkdf2 key length in bytes.": ["密钥长度", "pbkdf2 的密钥长度，单位为字节。"],
-  "enable: Whether TLS is required.": ["启用 TLS", "是否要求使用 TLS。"],
+  "enable: Whether TLS is used. Any other key of `ssl` implies it, and https always uses it.": [
+    "启用 TLS",
+    "是否使用 TLS。`ssl` 下的任何其他键都会启用它，https 则始终使用 TLS。",
+  ],
   "endpoint: The JWK set: a URL or a file.": ["JWKS 地址", "JWK 集的 URL 或文件。"],
   "exact_names: Whether a row grants access only if `column = ${name}` holds byte for byte, whatever the collation.":
     ["精确匹配名称", "是否仅当 `column = ${name}` 逐字节相等时才授予访问权限，而不受排序规则影响。"],

@@ -83,7 +83,10 @@ export default {
     ["直接派发", "是否绕过规则和保留消息存储。"],
   "emit_empty: Whether a known key gives a row for a window without messages.":
     ["输出空窗口", "已知的键在没有消息的窗口中是否也输出记录。"],
-  "enable: Whether TLS is used; https implies it.": ["启用 TLS", "是否使用 TLS；https 会自动启用。"],
+  "enable: Whether TLS is used. Any other key of `ssl` implies it, and https always uses it.": [
+    "启用 TLS",
+    "是否使用 TLS。`ssl` 下的任何其他键都会启用它，https 则始终使用 TLS。",
+  ],
   "enable: Whether it is enabled.": ["启用", "是否启用。"],
   "enable: Whether the rule is enabled.": ["启用", "是否启用该规则。"],
   "envelope: A mapping or text around the rows of each request, with ${rows} in their place.":

@@ -36,7 +36,7 @@ package struct MySQLServer: Sendable {
             database: keys.declare("database", .nonEmptyString, .required, doc: "The database's name."),
             username: keys.declare("username", .nonEmptyString, default: "root", doc: "The user to log in as."),
             password: keys.declare("password", .secret, doc: "The user's password."),
-            tls: ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true))
+            tls: ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server.")))
         keys.accept(IgnoredField("auto_reconnect", because: "connections are always reopened"))
     }
 

@@ -41,7 +41,7 @@ package struct PostgreSQLServer: Sendable {
         database = keys.declare("database", .nonEmptyString, .required, doc: "The database's name.")
         username = keys.declare("username", .nonEmptyString, .required, doc: "The role to log in as.")
         password = keys.declare("password", .secret, doc: "The role's password.")
-        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true)
+        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."))
         keys.accept(IgnoredField("disable_prepared_statements", because: "no statement outlives its transaction"))
         keys.accept(IgnoredField("auto_reconnect", because: "connections are always reopened"))
     }

@@ -39,7 +39,7 @@ package struct RedisServer: Sendable {
         for field in RedisFields.all { keys.accept(field) }
         keys.markAbsentInEMQX(RedisFields.sentinelUsername.name, RedisFields.sentinelPassword.name)
         keys.check(RedisFields.check)
-        let tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true)
+        let tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."))
         self.init(keys.values ?? .defaults, tls: tls)
     }
 

@@ -4,8 +4,7 @@ import HTTPClient
 /// The keys that connectors of all types have.
 package enum ConnectorFields {
     package enum TLS {
-        package static let enable = Field(
-            "enable", .bool, default: false, doc: "Whether TLS is used; https implies it.")
+        package static let enable = ClientTLSSettings.enable
         package static let verify = Field(
             "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Unlike EMQX, verifies by default.")
         package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: trusted CAs; defaults to the system's.")
@@ -34,7 +33,7 @@ package enum ConnectorFields {
                 if values[certificate] != nil, values[key] == nil {
                     context.report(values.problem(.missingKey, "certfile needs \"keyfile\"", at: certificate))
                 }
-            }
+            }.implyingTLS()
         }
 
         static let all = fields(with: [serverName])

@@ -60,7 +60,7 @@ enum MQTTTransportFields {
         guard !usesTLS, !values[tls][alpn].isEmpty else { return }
         context.report(
             values[tls].problem(
-                .conflict, "alpn needs TLS", hint: "set ssl.enable, or use mqtts:// or wss://", at: alpn))
+                .conflict, "alpn needs TLS", hint: "remove \"ssl.enable: false\", or use mqtts:// or wss://", at: alpn))
     }
 
     /// A password in a malformed URL cannot be recognised, so the problem quotes no text that may have one.

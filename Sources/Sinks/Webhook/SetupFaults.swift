@@ -74,7 +74,9 @@ struct SetupFaults {
         case .serverCertificate: return advise("check the server's certificate, and the authorities in cacertfile")
         case .clientFiles: return advise("check ssl.certfile and ssl.keyfile")
         case .handshake:
-            let step = "check that the port speaks TLS 1.2 or later, and whether it requires a client certificate"
+            let step =
+                "check that the port speaks TLS 1.2 or later, and whether it requires a client certificate; "
+                + "plain HTTP needs http:// and no ssl keys"
             return advise(certificateExpiry() ?? step)
         case .certificateRefused:
             let step = certificateFile == nil ? Self.missingCertificate : Self.refusedCertificate

@@ -92,7 +92,15 @@ package enum HTTPConnectorFields {
             followRedirects, UnsupportedField("health_check"),
         ]
     ) { values, context in
-        ConnectorFields.checkTLS(values, authority: values[url].authority, isSecure: values[url].isSecure, &context)
+        let address = effectiveURL(values)
+        ConnectorFields.checkTLS(values, authority: address.authority, isSecure: address.isSecure, &context)
+    }
+
+    /// The connector's URL, with the scheme that its `ssl` keys require.
+    static func effectiveURL(_ connector: ConfigValues) -> HTTPURL {
+        var address = connector[url]
+        address.isSecure = address.isSecure || ClientTLSSettings.upgradesHTTP(by: connector[ConnectorFields.tls])
+        return address
     }
 }
 

@@ -10,7 +10,7 @@ extension WebhookSettings {
     /// Only what the request is rendered from.
     init(request action: SinkConfiguration) {
         let (connector, parameters) = (action.requiredConnector, action.values[Action.parameters])
-        self.init(url: connector[Connector.url].description)
+        self.init(url: Connector.effectiveURL(connector).description)
         method = parameters[HTTPParameterFields.method]
         path = parameters[HTTPParameterFields.path]
         headers = (connector[Connector.headers] + parameters[HTTPParameterFields.headers]).map { ($0.name, $0.value) }

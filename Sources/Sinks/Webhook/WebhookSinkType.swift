@@ -119,13 +119,15 @@ struct WebhookSinkType: SinkType {
         let url = connector.node(HTTPConnectorFields.url).flatMap { TemplateMask.masked($0, key: "url").text } ?? ""
         let path = parameters.node(Parameters.path).flatMap { TemplateMask.masked($0, key: "path").text } ?? ""
         guard let parts = url.wholeMatch(of: #/(\w+://)?(?:[^/?#]*@)?([^/?#]*)(.*)/#) else { return nil }
-        let text = (parts.1 ?? "http://") + parts.2 + WebhookURL.join(String(parts.3), path)
+        let isUpgraded = ClientTLSSettings.upgradesHTTP(by: connector[ConnectorFields.tls])
+        let scheme: Substring = isUpgraded && parts.1 != nil ? "https://" : parts.1 ?? "http://"
+        let text = scheme + parts.2 + WebhookURL.join(String(parts.3), path)
         return SecretMask.none.masking(url: TemplateMask.shown(url: String(text)))
     }
 
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
         let settings = WebhookSettings(request: action)
-        let url = action.requiredConnector[HTTPConnectorFields.url]
+        let url = HTTPConnectorFields.effectiveURL(action.requiredConnector)
         var templates = [(name: "path", text: WebhookURL.join(url.path, settings.path))]
         templates += settings.uniqueHeaders.map { ("headers.\($0.name)", $0.value) }
         if settings.method.hasBody { templates += body(action).map { Self.texts($0, "body") } ?? [("body", "${.}")] }

@@ -49,7 +49,7 @@ struct CertificateSurvey {
     }
 
     private static func usesTLS(_ definition: YAMLNode) -> Bool {
-        definition.at("ssl", "enable")?.text?.lowercased() == "true"
+        definition.at("ssl", "enable")?.text?.lowercased() != "false"
             || (definition.entries ?? []).contains { entry in
                 let text = entry.value.text?.lowercased() ?? ""
                 return ["https://", "mqtts://", "ssl://", "wss://"].contains { text.hasPrefix($0) }

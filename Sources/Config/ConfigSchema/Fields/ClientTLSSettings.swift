@@ -1,25 +1,24 @@
 /// The client's end of TLS.
 package struct ClientTLSSettings: Sendable {
+    package static let enable = Field(
+        "enable", .bool, default: false, doc: "Whether TLS is used. Any other key of `ssl` implies it, and https always uses it.")
+
     package let isEnabled: Bool
     package var caCertificateFile: String?
     package var certificateFile: String?
     package var keyFile: String?
     package var verifies: Bool
+    private var upgradesHTTP = false
 
     package init(isEnabled: Bool, verifies: Bool) {
         self.isEnabled = isEnabled
         self.verifies = verifies
     }
 
-    /// - Parameter isOptional: whether the key `enable` decides, rather than a URL's scheme.
-    package init(_ keys: KeySection, isOptional: Bool = false) {
-        isEnabled = keys.declare(
-            isOptional
-                ? Field("enable", .bool, default: false, doc: "Whether TLS is required.")
-                : Field(
-                    "enable", .bool, default: true, noEffect: "the URL's scheme decides",
-                    doc: "Accepted for EMQX compatibility.")
-        )
+    package init(_ keys: KeySection) {
+        keys.convert { values, _ in values.implyTLS() }
+        isEnabled = keys.declare(Self.enable)
+        upgradesHTTP = keys.values.map(Self.upgradesHTTP(by:)) ?? false
         caCertificateFile = keys.declare(
             "cacertfile", .nonEmptyString, doc: "A PEM file of the CAs that may sign the server's certificate.")
         certificateFile = keys.declare("certfile", .nonEmptyString, doc: "A PEM file of the client certificate.")
@@ -48,6 +47,34 @@ package struct ClientTLSSettings: Sendable {
             keys.accept(IgnoredField(name, because: "it applies only to Erlang's TLS"))
         }
         keys.markAbsentInEMQX("middlebox_comp_mode")
+    }
+
+    /// Whether an `http://` URL is used with TLS. `verify_none` and tuning keys protect nothing, so they do not count.
+    /// - Parameter ssl: the values of an `ssl` mapping.
+    package static func upgradesHTTP(by ssl: ConfigValues) -> Bool {
+        let isAskedFor = ["enable", "cacertfile", "certfile"].contains { ssl.node[$0]?.isNull == false }
+        return ssl[enable] && (isAskedFor || ssl.storage["verify"] as? PeerVerification == .peer)
+    }
+
+    /// Returns the URL with the scheme that these settings require.
+    package func securing(_ url: String) -> String {
+        upgradesHTTP && url.lowercased().hasPrefix("http://") ? "https" + String(url.dropFirst(4)) : url
+    }
+}
+
+extension FieldSet {
+    /// The same keys of a client's `ssl` mapping, in which any key implies `enable: true`.
+    package func implyingTLS() -> FieldSet { converting { values, _ in values.implyTLS() } }
+}
+
+extension ConfigValues {
+    /// Sets `enable: true` as if it were written, so that every reader and report sees the effective value.
+    fileprivate mutating func implyTLS() {
+        let enable = ClientTLSSettings.enable
+        guard !isSet(enable), !nodes.isEmpty else { return }
+        storage[enable.name] = true
+        nodes[enable.name] = YAMLNode(
+            .scalar("true"), style: .plain, source: node.source, start: node.start, end: node.end)
     }
 }
 

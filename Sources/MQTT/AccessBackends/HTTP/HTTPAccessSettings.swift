@@ -31,6 +31,7 @@ struct HTTPAccessSettings: Sendable {
         )
         poolSize = keys.declare("pool_size", .int(1...1024), default: 8, doc: "Maximum concurrent requests.")
         tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the service."))
+        url = tls.securing(url)
         keys.accept(
             Field(
                 "connect_timeout", .duration, default: .seconds(15), noEffect: "request_timeout includes it",

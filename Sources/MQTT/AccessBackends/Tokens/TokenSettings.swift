@@ -53,7 +53,6 @@ struct TokenSettings: Sendable {
         let endpoint = Field("endpoint", .url(.nonEmptyString).with(.destination), doc: "The JWK set: a URL or a file.")
             .with(.prominent).only(when: useJWKS, is: "true")
         let location = keys.declare(endpoint)
-        keySet = usesKeySet ? location : nil
         refreshInterval = keys.declare(
             "refresh_interval", .durationOrSeconds(.seconds(1) ... .seconds(86_400)), default: .seconds(300),
             doc: "Refresh interval of the JWK set. An unknown `kid` triggers one at most every 10 s.")
@@ -69,6 +68,7 @@ struct TokenSettings: Sendable {
             "disconnect_after_expire", .bool, default: true,
             doc: "Whether the client is disconnected when its token expires; if not, it loses the token's permissions.")
         tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the endpoint."))
+        keySet = usesKeySet ? location.map(tls.securing) : nil
         keys.accept(
             IgnoredField("pool_size", because: "one request fetches the JWK set"),
             UnsupportedField("on_missing_jwt", accepts: "ignore"))
