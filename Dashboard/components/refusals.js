@@ -25,6 +25,8 @@ export function loginRefusal(reason) {
     session_of_another_user: t("The session with this client id belongs to another user."),
     banned: t("The client is banned, so it cannot connect."),
     no_authenticator: t("There is no authenticator."),
+    remote_without_login: t("A client from another machine needs a login, or allow_anonymous."),
+    no_certificate: t("The client has no certificate, and there is no authenticator."),
     backend_unavailable: t("The service or database cannot be reached, or its answer is not valid."),
     busy: t("Too many logins are waiting."),
   };

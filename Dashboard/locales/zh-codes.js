@@ -170,7 +170,7 @@ const REFUSALS = {
   refusal_tls_error: "客户端的 TLS 报文无效，或报告了错误。",
   refusal_wrong_path: "客户端请求的路径不是 websocket.mqtt_path。",
   refusal_wrong_subprotocol: "客户端没有提供受支持的 WebSocket 子协议，如 mqtt。",
-  refusal_wrong_origin: "客户端的 Origin 不在 websocket.check_origins 中。",
+  refusal_wrong_origin: "不允许该客户端的 Origin；请将其加入 websocket.check_origins。",
   refusal_not_upgrade: "客户端没有发送有效的 WebSocket 升级请求。",
   refusal_proxy_header_missing: "连接没有以 PROXY 头开始。",
   refusal_proxy_header_malformed: "PROXY 头格式错误。",

@@ -65,7 +65,7 @@ struct FirstCommands {
     /// - Returns: false if these clients cannot log in, as with SCRAM.
     private mutating func addCredentials(for login: ListenerLogin, tls: TLSOptions?) -> Bool {
         let asksForCertificate = tls?.verifiesPeer == true
-        var needsCertificate = asksForCertificate && tls?.failsWithoutPeerCertificate == true
+        var needsCertificate = tls?.failsWithoutPeerCertificate == true || login.reliesOnCertificate
         let mechanisms = Set(login.authenticators.map { $0.id.prefix { $0 != ":" } })
         if mechanisms.contains("password_based") {
             options.append("-u USER -P PASSWORD")

@@ -84,6 +84,9 @@ export default {
   "The client has not finished its authentication.": "客户端没有完成认证。",
   "The client's certificate lacks the name to log in with.": "客户端证书缺少用于登录的名称。",
   "A name or attribute is too long, or not valid in the mountpoint.": "某个名称或属性过长，或不能用于挂载点。",
+  "A client from another machine needs a login, or allow_anonymous.":
+    "来自其他机器的客户端需要登录，或者需要设置 allow_anonymous。",
+  "The client has no certificate, and there is no authenticator.": "客户端没有证书，且没有认证器。",
   "The session with this client id belongs to another user.": "该客户端 ID 的会话属于另一个用户。",
   "What it allows or denies overrides the authorizers after it, also for connected clients.":
     "它的允许或拒绝优先于排在它后面的授权器，对已连接的客户端同样生效。",

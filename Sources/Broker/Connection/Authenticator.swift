@@ -41,9 +41,9 @@ final class Authenticator {
         }
         let request = request(for: packet, from: connection)
         guard listener.authentication.isEnabled, let chain = access?.authenticationChain(on: listener.id) else {
-            guard access?.login(on: listener.id)?.state != .closed else {
-                return refuse(packet, .noAuthenticator, isAnonymous: true, for: connection)
-            }
+            let refusal = access?.login(on: listener.id)?.refusalWithoutLogin(
+                isRemote: endpoints.isProxiedFromRemote, hasCertificate: endpoints.certificate != nil)
+            if let refusal { return refuse(packet, refusal, isAnonymous: true, for: connection) }
             let client = access.map { _ in
                 ClientAccess(
                     clientID: packet.clientID, username: packet.username, peerHost: endpoints.peerHost,

@@ -39,7 +39,8 @@ extension AuthenticationRefusal {
     var reasonCode: ReasonCode {
         switch self {
         case .unknownUser, .badCredentials, .invalidToken, .expiredToken, .rejected: .badUserNameOrPassword
-        case .noCredentials, .notAuthorized, .incomplete, .noCertificateName, .invalidName, .noAuthenticator:
+        case .noCredentials, .notAuthorized, .incomplete, .noCertificateName, .invalidName, .noAuthenticator,
+            .remoteWithoutLogin, .noCertificate:
             .notAuthorized
         case .unknownMethod: .badAuthenticationMethod
         case .foreignSession: .clientIdentifierNotValid

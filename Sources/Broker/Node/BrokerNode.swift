@@ -188,9 +188,10 @@ package final class BrokerNode: @unchecked Sendable {
         for options in listeners {
             let listener: Listener
             do {
-                listener = try Listener(options, logger: logger) { [services] in
-                    services.maxPacketSize.load(ordering: .relaxed)
-                }
+                listener = try Listener(
+                    options, logger: logger,
+                    isLocalOnly: { [access, id = options.id] in access?.login(on: id)?.isLocalOnly == true },
+                    maxPacketSize: { [services] in services.maxPacketSize.load(ordering: .relaxed) })
             } catch {
                 throw ListenerError(id: options.id, problem: "\(error)")
             }

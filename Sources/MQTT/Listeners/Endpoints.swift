@@ -12,6 +12,8 @@ package struct Endpoints: Sendable {
     package var certificate: PeerCertificate?
     /// Whether a trusted proxy took the client's bytes by TLS.
     package var isBehindTLS = false
+    /// Whether a proxy has said that the client is not on this machine.
+    package var isProxiedFromRemote = false
 
     package init(number: UInt64, peerHost: String, peerPort: Int, localName: String) {
         self.number = number
@@ -34,6 +36,7 @@ extension Endpoints {
         if let source = header.source {
             peerHost = source.address.text
             peerPort = Int(source.port)
+            isProxiedFromRemote = !source.address.isLoopback
         }
         if let destination = header.destination {
             localName = Self.name(destination.address.text, Int(destination.port))

@@ -12,13 +12,17 @@ package final class Listener: Sendable {
     let webSocket: WebSocketRules?
 
     /// Blocks on the certificate files.
+    /// - Parameter isLocalOnly: whether the listener is open at present only because it is bound to loopback.
     /// - Throws: what is wrong with which file.
-    package init(_ options: ListenerOptions, logger: Logger, maxPacketSize: @escaping @Sendable () -> Int) throws {
+    package init(
+        _ options: ListenerOptions, logger: Logger, isLocalOnly: @escaping @Sendable () -> Bool,
+        maxPacketSize: @escaping @Sendable () -> Int
+    ) throws {
         self.options = options
         context = ListenerContext(options, logger: logger)
         certificates = try options.tls.map { try TLSCertificates($0) }
         let isWebSocket = options.kind == .ws || options.kind == .wss
-        webSocket = isWebSocket ? WebSocketRules(options, maxPacketSize: maxPacketSize) : nil
+        webSocket = isWebSocket ? WebSocketRules(options, isLocalOnly: isLocalOnly, maxPacketSize: maxPacketSize) : nil
     }
 
     /// Of its active certificates and revocation lists; empty without TLS.

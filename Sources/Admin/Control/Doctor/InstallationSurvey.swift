@@ -66,9 +66,11 @@ struct InstallationSurvey {
         let needsProxy = options.proxyMode == .on || options.proxyMode == .auto && options.bind.isLoopback
         return DoctorFacts.Listener(
             id: options.id, address: options.bind.description, isLoopback: options.bind.isLoopback,
-            isEncrypted: options.tls != nil, isBehindProxy: needsProxy || isWebSocket && hasRemoteProxy,
+            isEncrypted: options.tls != nil, 
+            isBehindProxy: !login.isLocalOnly && (needsProxy || isWebSocket && hasRemoteProxy),
             trustsAllProxies: trusted.contains { $0.hasSuffix("/0") },
-            requiresCertificate: options.tls?.failsWithoutPeerCertificate == true, login: login.state,
+            requiresCertificate: options.tls?.failsWithoutPeerCertificate == true || login.reliesOnCertificate,
+            login: login.state,
             reason: login.reason,
             takesPasswords: login.authenticators.contains { $0.id.hasPrefix("password_based") || $0.id == "jwt" },
             maxConnections: options.maxConnections == .max ? nil : options.maxConnections)

@@ -73,8 +73,9 @@ package enum LoginCheck {
         if listener.authentication != .off, let chain = access.authenticationChain(on: listener.id) {
             return Result(LoginExplanation(login, chain))
         }
-        return access.login(on: listener.id)?.state == .closed
-            ? Result(refusal: .noAuthenticator) : Result(allowed: true, isAnonymous: true)
+        let refusal = access.login(on: listener.id)?.refusalWithoutLogin(
+            isRemote: NetworkAddress(login.peerHost)?.isLoopback == false, hasCertificate: false)
+        return refusal.map { Result(refusal: $0) } ?? Result(allowed: true, isAnonymous: true)
     }
 }
 

@@ -46,6 +46,9 @@ package struct NetworkAddress: Sendable, Hashable {
 
     package var isV4: Bool { high == 0 && low >> 32 == 0xFFFF }
 
+    /// Whether it is `::1` or in `127.0.0.0/8`.
+    package var isLoopback: Bool { high == 0 && (low == 1 || low >> 24 == 0xFF_FF7F) }
+
     package var bytes: [UInt8] {
         isV4
             ? (0..<4).map { UInt8(truncatingIfNeeded: low >> (24 - 8 * UInt64($0))) }

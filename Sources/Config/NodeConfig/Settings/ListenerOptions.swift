@@ -29,6 +29,15 @@ package struct ListenerOptions: Sendable {
         case hidden
     }
 
+    /// The web pages that may open a WebSocket.
+    package enum Origins: Sendable {
+        case all
+        /// Only loopback origins pass while the listener is open only because it is bound to loopback.
+        case automatic
+        /// The origins are in lower case.
+        case listed([String], allowsMissing: Bool)
+    }
+
     /// Seconds until the first probe, seconds between probes, and their number.
     package typealias KeepAlive = (idle: Int, interval: Int, probes: Int)
 
@@ -74,9 +83,7 @@ package struct ListenerOptions: Sendable {
     package var failsWithoutSubprotocol: Bool
     package var subprotocols: [String]
     package var maxFrameSize: Int
-    package var allowsMissingOrigin: Bool
-    /// Empty allows every origin.
-    package var origins: [String]
+    package var origins: Origins
     /// Milliseconds; `.max` for none.
     package var webSocketIdleTimeout: Int64
     /// Lower case, like ``portHeader``.
@@ -265,7 +272,7 @@ package struct ListenerOptions: Sendable {
         maxFrameSize = webSocket.declare(
             "max_frame_size", .byteSizeOrInfinity(), default: .infinity, doc: "mqtt.max_packet_size also applies."
         ).bytes(or: .max)
-        (origins, allowsMissingOrigin) = Self.declareOrigins(webSocket)
+        origins = Self.declareOrigins(webSocket)
         webSocketIdleTimeout = webSocket.declare(
             "idle_timeout", .durationOrInfinity, default: .at(.seconds(7200)),
             doc: "A client that sends no frame for this long is disconnected."
@@ -282,20 +289,24 @@ package struct ListenerOptions: Sendable {
         webSocket.accept(UnsupportedField("validate_utf8", accepts: "true"), UnsupportedField("deflate_opts"))
     }
 
-    private static func declareOrigins(_ keys: KeySection) -> (origins: [String], allowsMissing: Bool) {
-        let checkOrigin = Field("check_origin_enable", .bool, default: false, doc: "Whether `Origin` is checked.")
+    private static func declareOrigins(_ keys: KeySection) -> Origins {
+        let checkOrigin = Field<Bool?>(
+            "check_origin_enable", .bool,
+            doc: "Whether `Origin` is checked. By default it must be in `check_origins` if that is set; otherwise, a "
+                + "loopback listener without an authenticator or `allow_anonymous` accepts only loopback origins.")
         let isChecked = keys.declare(checkOrigin)
         let allowsMissing = keys.declare(
             "allow_origin_absence", .bool, default: true, doc: "Whether a request without `Origin` passes the check.")
         let origins = Field("check_origins", .list(.string), default: [], doc: "Allowed origins.")
         let allowed = keys.declare(origins)
         keys.check { values, context in
-            if values[checkOrigin], values[origins].isEmpty {
+            if values[checkOrigin] == true, values[origins].isEmpty {
                 context.report(
                     values.problem(.missingKey, "check_origin_enable needs \"check_origins\"", at: checkOrigin))
             }
         }
-        return isChecked ? (allowed, allowsMissing) : ([], true)
+        if isChecked == false { return .all }
+        return allowed.isEmpty ? .automatic : .listed(allowed.map { $0.lowercased() }, allowsMissing: allowsMissing)
     }
 
     private static let proxyModeType = FieldType<ProxyMode>.scalar("auto, on or off", show: { $0.rawValue }) {

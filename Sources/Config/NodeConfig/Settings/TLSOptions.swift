@@ -46,7 +46,10 @@ package struct TLSOptions: Sendable {
     package var authorityFile: String?
     /// Asks for a client certificate and checks it.
     package var verifiesPeer: Bool
+    /// Whether the handshake fails without one.
     package var failsWithoutPeerCertificate: Bool
+    /// Whether a client needs one while the listener has no authenticator.
+    package var expectsPeerCertificate: Bool
     package var partialChain: PartialChain
     package var prefersOwnCipherOrder: Bool
     package var allowsTLS12: Bool
@@ -70,9 +73,13 @@ package struct TLSOptions: Sendable {
             "verify", FieldType<PeerVerification>.choice, default: .none,
             doc: "Whether client certificates are verified.")
         verifiesPeer = keys.declare(verify) == .peer
-        let failWithoutCertificate = Field(
-            "fail_if_no_peer_cert", .bool, default: false, doc: "With verify_peer, requires a client certificate.")
-        failsWithoutPeerCertificate = keys.declare(failWithoutCertificate)
+        let failWithoutCertificate = Field<Bool?>(
+            "fail_if_no_peer_cert", .bool,
+            doc: "With verify_peer, whether a client certificate is required. By default it is while the listener has "
+                + "no authenticator.")
+        let isRequired = keys.declare(failWithoutCertificate)
+        failsWithoutPeerCertificate = isRequired == true
+        expectsPeerCertificate = verifiesPeer && isRequired != false
         partialChain = keys.declare(
             "partial_chain", FieldType<PartialChain>.choice, default: .auto,
             doc: "Which certificates of cacertfile are trusted: `false` the roots; `true` or `cacert_from_cacertfile` "
@@ -113,7 +120,7 @@ package struct TLSOptions: Sendable {
                         .missingKey, "verify_peer needs \"cacertfile\": the CA of the client certificates", at: verify
                     ))
             }
-            if values[failWithoutCertificate], values[verify] == .none {
+            if values[failWithoutCertificate] == true, values[verify] == .none {
                 context.report(
                     values.problem(
                         .conflict, "fail_if_no_peer_cert needs \"verify: verify_peer\"", at: failWithoutCertificate))

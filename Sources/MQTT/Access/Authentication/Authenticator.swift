@@ -69,9 +69,23 @@ package enum AuthenticationRefusal: String, Sendable {
     case banned
     /// The listener has no authenticator, and must not be open.
     case noAuthenticator = "no_authenticator"
+    /// A proxy has brought a client of another machine to a listener that is open only to this one.
+    case remoteWithoutLogin = "remote_without_login"
+    /// The client has no certificate, and the listener has no other way to authenticate it.
+    case noCertificate = "no_certificate"
     case unavailable = "backend_unavailable"
     /// Too many clients are waiting.
     case busy
+
+    /// The next step for the operator, where the cause may be the listener's configuration.
+    var remedy: String? {
+        switch self {
+        case .remoteWithoutLogin: "add an authenticator, or set allow_anonymous: true"
+        case .noCertificate:
+            "give the client a certificate, add an authenticator, or set ssl_options.fail_if_no_peer_cert: false"
+        default: nil
+        }
+    }
 }
 
 package enum AuthenticationStep: Sendable {

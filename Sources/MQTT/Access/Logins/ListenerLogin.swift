@@ -2,7 +2,7 @@
 package struct ListenerLogin: Sendable {
     package enum State: String, Codable, Sendable, CaseIterable {
         case required
-        /// It accepts every client.
+        /// It accepts clients without a login.
         case open
         /// It refuses every client: it has no usable authenticator, and must not be open.
         case closed
@@ -52,6 +52,19 @@ package struct ListenerLogin: Sendable {
                 hasEntries || listener.listsAuthenticators ? .disabled : .noAuthenticator
             }
         state = !authenticators.isEmpty ? .required : listener.mayBeOpen && reason != .unreadable ? .open : .closed
+    }
+
+    /// Whether it is open only because it is bound to loopback, so that proxies and web pages must not widen its reach.
+    package var isLocalOnly: Bool { state == .open && !listener.allowsAnonymous }
+
+    /// Whether a client certificate is required because nothing else authenticates.
+    package var reliesOnCertificate: Bool { state == .open && listener.expectsCertificate }
+
+    /// Why a client is refused although no authenticator is asked; nil if it is accepted.
+    package func refusalWithoutLogin(isRemote: Bool, hasCertificate: Bool) -> AuthenticationRefusal? {
+        if state == .closed { return .noAuthenticator }
+        if isLocalOnly, isRemote { return .remoteWithoutLogin }
+        return reliesOnCertificate && !hasCertificate ? .noCertificate : nil
     }
 
     /// Whether a client's user name may be a secret.

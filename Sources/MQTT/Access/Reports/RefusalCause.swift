@@ -67,7 +67,8 @@ package enum RefusalCause: String, Sendable, CaseIterable {
         case .tlsError: "The client's TLS messages were invalid, or reported an error."
         case .wrongPath: "The client asked for a path other than websocket.mqtt_path."
         case .wrongSubprotocol: "The client offered no supported WebSocket subprotocol, such as mqtt."
-        case .wrongOrigin: "The client's origin is not in websocket.check_origins."
+        case .wrongOrigin:
+            "The client's origin is not allowed; add it to websocket.check_origins. Without that key, an open loopback listener allows only loopback origins."
         case .notUpgrade: "The client sent no valid WebSocket upgrade request."
         case .proxyHeaderMissing: "The connection did not begin with a PROXY header."
         case .proxyHeaderMalformed: "The PROXY header is malformed."

@@ -55,6 +55,7 @@ package final class RefusalLog: Sendable {
             "reason": "\(reason)", "cause": "\(cause.rawValue)",
         ]
         metadata["client.username"] = username.map { "\($0)" }
+        metadata["next"] = cause.remedy.map { "\($0)" }
         logger.warning(Self.message, metadata: metadata)
     }
 

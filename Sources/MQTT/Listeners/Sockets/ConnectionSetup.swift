@@ -218,6 +218,7 @@ final class ConnectionSetup {
             note(.notUpgrade, "the bytes are not an HTTP request")
             return refuse(with: WebSocketRules.badRequest)
         case .request(let head, let rest):
+            if rules.isFromRemote(head) { endpoints.isProxiedFromRemote = true }
             let isForwarded = isTrustedHTTPProxy
             if isForwarded {
                 rules.applyForwardedAddress(of: head, to: &endpoints, isTrusted: { listener.context.trusts($0) })

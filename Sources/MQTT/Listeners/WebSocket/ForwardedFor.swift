@@ -1,6 +1,6 @@
 package import ConfigSchema
 
-/// Reads X-Forwarded-For.
+/// Reads X-Forwarded-For and its relatives.
 package enum ForwardedFor {
     /// The client: the last entry that no trusted proxy has written about another one. Each proxy appends whom it was
     /// connected to, so what stands in front of an address that isn't trusted may be anybody's invention.
@@ -18,6 +18,17 @@ package enum ForwardedFor {
             if !isTrusted(next.address) { return found }
         }
         return found
+    }
+
+    /// Whether a header of a proxy names a hop that is not a loopback address. Such a claim only ever takes rights away, so
+    /// it counts whoever has written it, and so does an entry that cannot be read, such as `unknown`.
+    /// - Parameter values: returns the comma-separated values of a header.
+    package static func namesRemoteHop(addressHeader: String, values: (String) -> [Substring]) -> Bool {
+        // An element of `Forwarded` is a list of pairs, such as `for="[::1]:80";proto=https`. [RFC 7239 §4]
+        let pairs = values("forwarded").flatMap { $0.lowercased().split { $0 == ";" || $0 == " " } }
+        let standard: [String] = pairs.filter { $0.hasPrefix("for=") }.map { String($0.dropFirst(4)) }
+        let others: [String] = [addressHeader, "x-forwarded-for", "x-real-ip"].flatMap(values).map { String($0) }
+        return (standard + others).contains { hop in parse(hop.filter { $0 != "\"" })?.address.isLoopback != true }
     }
 
     /// `1.2.3.4`, `1.2.3.4:567`, `2001:db8::1`, `[2001:db8::1]`, `[2001:db8::1]:567`.

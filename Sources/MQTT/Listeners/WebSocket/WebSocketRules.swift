@@ -11,10 +11,15 @@ struct WebSocketRules: Sendable {
     private static let keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
     private let options: ListenerOptions
+    private let isLocalOnly: @Sendable () -> Bool
     private let maxPacketSize: @Sendable () -> Int
 
-    init(_ options: ListenerOptions, maxPacketSize: @escaping @Sendable () -> Int) {
+    init(
+        _ options: ListenerOptions, isLocalOnly: @escaping @Sendable () -> Bool,
+        maxPacketSize: @escaping @Sendable () -> Int
+    ) {
         self.options = options
+        self.isLocalOnly = isLocalOnly
         self.maxPacketSize = maxPacketSize
     }
 
@@ -51,8 +56,14 @@ struct WebSocketRules: Sendable {
         guard matchesPath(head) else {
             return Self.response("404 Not Found", body: "MQTT over WebSocket is at \(options.webSocketPath).\n")
         }
+        guard allowsOrigin(head) else { return Self.response("400 Bad Request", body: "The origin is not allowed.\n") }
         return Self.response(
             "400 Bad Request", body: "MQTT over WebSocket: request an upgrade with the subprotocol \"mqtt\".\n")
+    }
+
+    /// Whether a proxy says that the request comes from another machine.
+    func isFromRemote(_ head: HTTPRequestHead) -> Bool {
+        ForwardedFor.namesRemoteHop(addressHeader: options.addressHeader) { head.headers[canonicalForm: $0] }
     }
 
     /// Replaces the peer's address with the client's, if a trusted proxy has named it.
@@ -75,9 +86,20 @@ struct WebSocketRules: Sendable {
     }
 
     private func allowsOrigin(_ head: HTTPRequestHead) -> Bool {
-        guard !options.origins.isEmpty else { return true }
-        guard let origin = head.headers.first(name: "Origin") else { return options.allowsMissingOrigin }
-        return options.origins.contains { $0.lowercased() == origin.lowercased() }
+        let origin = head.headers.first(name: "Origin")?.lowercased()
+        switch options.origins {
+        case .all: return true
+        case .automatic: return origin.map { Self.isLoopback(origin: $0) || !isLocalOnly() } ?? true
+        case .listed(let allowed, let allowsMissing): return origin.map { allowed.contains($0) } ?? allowsMissing
+        }
+    }
+
+    /// The origin is not compared with `Host`: by DNS rebinding, a foreign page can make the two equal.
+    private static func isLoopback(origin: String) -> Bool {
+        guard let authority = origin.split(separator: "/").dropFirst().first,
+            let host = ServerAddress(String(authority), defaultPort: 80)?.host
+        else { return false }
+        return host == "localhost" || host.hasSuffix(".localhost") || NetworkAddress(host)?.isLoopback == true
     }
 
     /// Prefers `mqtt` to the legacy names. [MQTT-6.0.0-3] [MQTT-6.0.0-4] [MQTT3-6.0.0-4]
