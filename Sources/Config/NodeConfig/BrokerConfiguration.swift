@@ -94,7 +94,7 @@ package struct BrokerConfiguration: Sendable {
                 "The HTTP address for `/metrics`, without authentication; disabled by default. It may be the same as `health.listen`."
         )
         prometheusNeedsKey = prometheus.declare(
-            "enable_basic_auth", .bool, default: false,
+            "enable_basic_auth", .bool, default: true,
             doc: "Whether `/api/v5/prometheus/…` needs an API key on the API's port. `prometheus.listen` never does.")
         prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus scrape `prometheus.listen`"))
 

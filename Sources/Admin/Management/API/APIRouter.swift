@@ -73,7 +73,7 @@ struct APIRouter: Sendable {
     private func authorize(_ head: RequestHead, for route: Route) throws -> Credential {
         guard !isLocal else { return Credential(caller: .local("sluice ctl")) }
         let permission =
-            prometheusNeedsKey && route.path.hasPrefix(Route.base + "/prometheus/") ? .read : route.permission
+            !prometheusNeedsKey && route.path.hasPrefix(Route.base + "/prometheus/") ? .anyone : route.permission
         guard permission != .anyone else { return Credential(caller: .anonymous(from: head.peer)) }
         let credential = try Credential(head, plane.authenticator)
         if permission == .accounts, credential.caller.kind == .apiKey {

@@ -48,7 +48,7 @@ enum MetricRoutes {
     }
 
     private static let prometheus = PrometheusPage.allCases.filter { $0 != .own }.map { page in
-        Route.raw(.get, "", page.summary, .anyone, query: ["mode"]) {
+        Route.raw(.get, "", page.summary, .read, query: ["mode"]) {
             try page.reply($0.plane, mode: $0.string("mode"))
         }
         .with(\.path, page.path).with(\.contentType, "text/plain")
