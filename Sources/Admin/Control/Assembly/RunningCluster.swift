@@ -107,7 +107,7 @@ package final class RunningCluster: Sendable {
         discovery = try Self.seeds(settings, port: bind.port).map { [alarms] seeds in
             ClusterDiscovery(
                 node, strategy: settings.discovery.rawValue, directory: directory, files: broker.files,
-                expectedCores: settings.expectedCores ?? (settings.discovery == .dns ? 1 : nil), logger: logger,
+                expectedCores: settings.expectedCores, logger: logger,
                 seeds: seeds, reportSplit: { alarms.updateSplit($0) })
         }
         if case .dns = settings.discovery, let discovery {

@@ -45,7 +45,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
 
     /// - Parameters:
     ///   - directory: the node's data directory.
-    ///   - expectedCores: how many it takes to found a cluster; nil for all seeds.
+    ///   - expectedCores: how many it takes to found a cluster; nil for all seeds, and with DNS for never.
     ///   - seeds: called for each attempt.
     ///   - reportSplit: gets the nodes that have answered from a second cluster; none if there is only one.
     package init(
@@ -158,10 +158,15 @@ package final class ClusterDiscovery: @unchecked Sendable {
     private func foundIfPossible(_ answers: [String: DiscoveryChoice.Answer]) -> String? {
         let options = node.options
         let decision: DiscoveryChoice.Founding =
-            options.role == .replicant
-            ? .wait("no core that belongs to a cluster responds")
-            : DiscoveryChoice.founding(
-                answers, name: options.name, clusterName: options.clusterName, expectedCores: expectedCores)
+            if options.role == .replicant {
+                .wait("no core that belongs to a cluster responds")
+            } else if strategy == "dns", expectedCores == nil {
+                // A DNS answer may list only some of the cores, and each such part would create a cluster.
+                .wait("DNS discovery creates a cluster only with cluster.expected_cores; set it to the number of cores")
+            } else {
+                DiscoveryChoice.founding(
+                    answers, name: options.name, clusterName: options.clusterName, expectedCores: expectedCores)
+            }
         switch decision {
         case .found:
             // A stop has cut the probes short.

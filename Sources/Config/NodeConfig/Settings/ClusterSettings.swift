@@ -67,7 +67,7 @@ package struct ClusterSettings: Sendable {
             "expected_cores", .int(1...64), emqx: .absent,
             doc:
                 "With discovery, how many core nodes with empty data directories must see each other before they create a cluster. "
-                + "Until then they accept no clients. By default all of `static.seeds` must respond, and one core node is enough for `dns`."
+                + "Until then they accept no clients. By default all of `static.seeds` must respond, and `dns` creates no cluster."
         )
         closesListeners = keys.declare(
             "close_listeners", .bool, default: false, emqx: .absent,
