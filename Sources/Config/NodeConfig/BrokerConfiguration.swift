@@ -104,7 +104,8 @@ package struct BrokerConfiguration: Sendable {
             let list = keys.values?.node.at("listeners", listener.kind.rawValue, listener.name, "authentication")
             return ListenerAccess(
                 id: listener.id, asksAuthenticators: listener.authentication != .off,
-                isLoopback: listener.bind.isLoopback, allowsAnonymous: listener.allowsAnonymous ?? access.allowsAnonymous,
+                isLoopback: listener.bind.isLoopback,
+                allowsAnonymous: listener.allowsAnonymous ?? access.allowsAnonymous,
                 expectsCertificate: listener.tls?.expectsPeerCertificate == true,
                 usesTLS: listener.tls != nil, authenticators: listener.authenticators,
                 listsAuthenticators: list?.items?.isEmpty == false, mountpoint: listener.mountpoint)

@@ -66,6 +66,8 @@ package final class MessageTransformation: Sendable {
         let keys: Value
         let evaluate: Evaluator
         let readsPayload: Bool
+        /// The columns with the client's names and attributes that it reads.
+        let names: [Column]
     }
 
     package enum LogLevel: String, Sendable, CaseIterable { case error, warning, notice, info, debug, none }
@@ -133,7 +135,9 @@ package final class MessageTransformation: Sendable {
             case .payload(let keys): (.payload, keys)
             }
         let texts = try literals.value(.array(keys.map { .string(Array($0.utf8)) }))
-        let readsPayload = operation.value.variables.contains { VariformExpression.path(of: $0)[0] == "payload" }
-        return Step(field: field, keys: texts, evaluate: operation.value.evaluate, readsPayload: readsPayload)
+        let columns = operation.value.variables.map { Column(VariformExpression.path(of: $0)[0]) }
+        return Step(
+            field: field, keys: texts, evaluate: operation.value.evaluate, readsPayload: columns.contains(.payload),
+            names: [Column.clientid, .username, .clientAttrs].filter { columns.contains($0) })
     }
 }

@@ -49,6 +49,8 @@ package final class TransformationRun: EventColumns {
     private var sourceFormat: MessageTransformation.Format?
     /// An empty retained message deletes its topic's retained message, and must go on doing that. [MQTT-3.3.1-6]
     package private(set) var isDeletion = false
+    /// Whether expressions see the client's names and attributes with their slashes replaced.
+    private var masksSlashes = false
 
     package init(in context: EvaluationContext) {
         self.context = context
@@ -182,7 +184,12 @@ package final class TransformationRun: EventColumns {
         case .payload:
             try context.frame.take(value)
             fields.payload = try setting(step.keys.elements[...], of: fields.payload, to: value)
-        case .topic: fields.topic = try text(of: value)
+        case .topic:
+            let topic = try text(of: value)
+            guard try !namesAddLevels(to: topic, in: step) else {
+                throw Self.invalid("a slash in the client's user name, id or attribute would add a level")
+            }
+            fields.topic = topic
         case .userProperty:
             let text = Value.string(try text(of: value))
             fields.userProperties = try setting(step.keys.elements[...], of: fields.userProperties, to: text)
@@ -239,6 +246,39 @@ package final class TransformationRun: EventColumns {
         else { throw PayloadFault("the new topic begins with $") }
     }
 
+    /// Whether a slash of the client's names has reached the topic, where `ann/lab` would lead into the topics of `ann`.
+    /// An expression may split, encode or hash a name, so it is evaluated again without the slashes.
+    private func namesAddLevels(to topic: Bytes, in step: MessageTransformation.Step) throws(EvaluationError) -> Bool {
+        for column in step.names {
+            guard Self.hasSlash(try value(of: column, in: context)) else { continue }
+            masksSlashes = true
+            defer { masksSlashes = false }
+            guard let plain = try? text(of: step.evaluate(context.frame)) else { return true }
+            return TopicSyntax.levels(topic) > TopicSyntax.levels(plain)
+        }
+        return false
+    }
+
+    private static func hasSlash(_ value: Value) -> Bool {
+        value.isText ? value.bytes.contains(UInt8(ascii: "/")) : value.members.contains { hasSlash($0.value) }
+    }
+
+    private func withoutSlashes(_ value: Value) throws(EvaluationError) -> Value {
+        guard Self.hasSlash(value) else { return value }
+        guard value.isText else {
+            var object = value
+            for member in value.members {
+                object = try object.setting(member.key, to: try withoutSlashes(member.value), in: context.arena)
+            }
+            return object
+        }
+        let copy = try context.arena.bytes(count: value.bytes.count)
+        for (index, byte) in value.bytes.enumerated() {
+            copy[index] = byte == UInt8(ascii: "/") ? UInt8(ascii: "x") : byte
+        }
+        return .string(Bytes(copy))
+    }
+
     private static func invalid(_ reason: String) -> EvaluationError { .badArgument(function: "", reason: reason) }
 
     // MARK: Variables
@@ -248,6 +288,9 @@ package final class TransformationRun: EventColumns {
         case .payload: return fields.payload
         case .topic: return .string(fields.topic)
         case .qos: return .integer(Int(fields.qos))
+        case .clientid where masksSlashes, .username where masksSlashes, .clientAttrs where masksSlashes:
+            let name = try withoutSlashes(try original?.value(of: column, in: context) ?? .undefined)
+            return name.isUndefined ? .emptyString : name
         case .clientid, .username, .peername, .peerhost:
             let value = try original?.value(of: column, in: context) ?? .undefined
             return value.isUndefined ? .emptyString : value

@@ -66,7 +66,7 @@ struct InstallationSurvey {
         let needsProxy = options.proxyMode == .on || options.proxyMode == .auto && options.bind.isLoopback
         return DoctorFacts.Listener(
             id: options.id, address: options.bind.description, isLoopback: options.bind.isLoopback,
-            isEncrypted: options.tls != nil, 
+            isEncrypted: options.tls != nil,
             isBehindProxy: !login.isLocalOnly && (needsProxy || isWebSocket && hasRemoteProxy),
             trustsAllProxies: trusted.contains { $0.hasSuffix("/0") },
             requiresCertificate: options.tls?.failsWithoutPeerCertificate == true || login.reliesOnCertificate,

@@ -43,7 +43,8 @@ package struct ListenerDetails: ControlMessage {
     init?(_ listener: ListenerStatus, among configured: [ListenerOptions]) {
         guard let options = configured.first(where: { $0.id == listener.id }) else { return nil }
         proxyProtocol = options.proxyMode.rawValue
-        needsClientCertificate = options.tls?.failsWithoutPeerCertificate == true || listener.login?.reliesOnCertificate == true
+        needsClientCertificate =
+            options.tls?.failsWithoutPeerCertificate == true || listener.login?.reliesOnCertificate == true
         websocketPath = [.ws, .wss].contains(options.kind) ? options.webSocketPath : nil
         mayBeOpen = listener.login?.listener.mayBeOpen ?? true
         certificateExpiresAt = listener.certificateExpiresAt.map { Timestamp.rfc3339(milliseconds: $0 * 1000) }

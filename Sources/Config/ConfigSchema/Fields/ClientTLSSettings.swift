@@ -1,7 +1,8 @@
 /// The client's end of TLS.
 package struct ClientTLSSettings: Sendable {
     package static let enable = Field(
-        "enable", .bool, default: false, doc: "Whether TLS is used. Any other key of `ssl` implies it, and https always uses it.")
+        "enable", .bool, default: false,
+        doc: "Whether TLS is used. Any other key of `ssl` implies it, and https always uses it.")
 
     package let isEnabled: Bool
     package var caCertificateFile: String?
