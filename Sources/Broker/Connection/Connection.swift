@@ -41,6 +41,8 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     private let transport: Transport
     /// Monotonic milliseconds.
     private let acceptedAt: Int64
+    /// Monotonic milliseconds until which a takeover waits for this connection's input.
+    private var takeoverDeadline = Int64.min
 
     /// - Parameter acceptedAt: monotonic milliseconds from which the CONNECT timeout runs; nil for the current tick.
     init(
@@ -233,6 +235,16 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     func refuseSession(_ packet: ConnectPacket) {
         guard state == .awaitingSession else { return }
         handlers.admission.refuseLogin(self, .foreignSession, packet)
+    }
+
+    func delaysTakeover(timeout: Int64) -> Bool {
+        // A client that does not read its responses is not read either, so waiting would gain nothing.
+        guard !pauseReasons.contains(.backlog), reader.hasUnparsedPacket || transport.hasUnreadInput() else {
+            return false
+        }
+        // A deadline that passed long ago belongs to a takeover that was abandoned.
+        if context.now - timeout > takeoverDeadline { takeoverDeadline = context.now + timeout }
+        return context.now < takeoverDeadline
     }
 
     func dropAsStale(_ packet: ConnectPacket) {

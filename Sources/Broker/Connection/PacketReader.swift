@@ -32,6 +32,14 @@ final class PacketReader {
 
     var pendingBytes: Int { pending?.count ?? 0 }
 
+    /// Whether a whole packet, or the remainder of a closed connection, waits to be parsed.
+    var hasUnparsedPacket: Bool {
+        if remainder != nil { return true }
+        // The parser reports a malformed header when it gets there.
+        guard let pending, let header = try? FrameHeader.read(pending.bytes, version: .v311) else { return false }
+        return pending.count >= header.headerLength + header.remainingLength
+    }
+
     func markActivity() { lastActivity = context.now }
 
     @inline(__always)

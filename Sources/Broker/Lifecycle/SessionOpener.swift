@@ -17,7 +17,10 @@ final class SessionOpener: @unchecked Sendable {
         let numberIfAbandoned: UInt64?
     }
 
-    private enum Takeover { case resume, discarded, otherUser, staleConnect }
+    private enum Takeover { case resume, discarded, otherUser, staleConnect, delayed }
+
+    /// Milliseconds for which a takeover waits until the previous connection's input is handled.
+    private static let inputTimeout: Int64 = 2000
 
     private let context: ShardContext
     private let registry: ClientRegistry
@@ -117,6 +120,7 @@ final class SessionOpener: @unchecked Sendable {
         {
         case .otherUser: client.refuseSession(packet)
         case .staleConnect: client.dropAsStale(packet)
+        case .delayed: scheduler.postpone { [unowned self] in open(for: client, packet: packet) }
         case .discarded: open(for: client, packet: packet)
         case .resume: resume(session, for: client)
         }
@@ -131,6 +135,7 @@ final class SessionOpener: @unchecked Sendable {
         sessions.expireBeforeResuming(session)
         guard session.isTerminated || session.belongs(to: owner) else { return .otherUser }
         if session.isKept(from: packet, abandoned: numberIfAbandoned) { return .staleConnect }
+        if session.connection?.delaysTakeover(timeout: Self.inputTimeout) == true { return .delayed }
         // Subscriptions and queued messages under another mountpoint or user name are not this client's.
         let isDiscarded =
             packet.cleanStart || session.access?.mountpoint ?? "" != mountpoint
@@ -168,6 +173,7 @@ final class SessionOpener: @unchecked Sendable {
         {
         case .otherUser: send(to: request.shard) { _ in request.client.refuseSession(request.packet) }
         case .staleConnect: send(to: request.shard) { _ in request.client.dropAsStale(request.packet) }
+        case .delayed: scheduler.postpone { [unowned self] in send(to: request.shard, reopen) }
         case .discarded: send(to: request.shard, reopen)
         case .resume:
             beginMove(session, request)

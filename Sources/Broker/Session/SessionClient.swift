@@ -22,6 +22,10 @@ protocol SessionClient: AnyObject {
     func refuseSession(_ packet: ConnectPacket)
     /// The client has abandoned this connection for a later one, which has the session.
     func dropAsStale(_ packet: ConnectPacket)
+    /// Whether a takeover has to wait, because packets that this connection has received are not handled yet. They may be
+    /// the client's last messages, and the DISCONNECT that withdraws its will. May make a system call.
+    /// - Parameter timeout: the longest wait in milliseconds, for a connection that is paused or keeps sending.
+    func delaysTakeover(timeout: Int64) -> Bool
     /// - Parameter code: for the DISCONNECT to an MQTT 5 client.
     func close(reason: String, code: ReasonCode?)
 }

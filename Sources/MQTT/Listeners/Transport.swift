@@ -15,6 +15,8 @@ open class Transport {
     open func hasPeerEnded() -> Bool { false }
     /// Whether the peer has closed the connection and nothing is left to read.
     open func isExhausted() -> Bool { false }
+    /// Whether bytes have arrived that the delegate has not received yet.
+    open func hasUnreadInput() -> Bool { false }
     /// What was wrong with the peer's TLS records or WebSocket frames, if that has ended the connection.
     open func failure() -> String? { nil }
     /// Appends the unread bytes of a connection that has ended.

@@ -10,6 +10,8 @@ final class MemoryTransport: Transport {
     let written = OutputBuffer()
     /// Whether it accepts no bytes, like a full socket.
     var isFull = false
+    /// Whether bytes wait in the socket. The test delivers them later.
+    var hasUnread = false
     /// Runs once, in the middle of the tick that next pauses the client.
     var onPause: (() -> Void)?
     private(set) var isReading = true
@@ -28,6 +30,7 @@ final class MemoryTransport: Transport {
         onPause.take()?()
     }
 
+    override func hasUnreadInput() -> Bool { hasUnread }
     override func resumeReading() { isReading = true }
     override func close() { isClosed = true }
 }

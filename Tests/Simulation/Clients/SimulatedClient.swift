@@ -19,6 +19,7 @@ private final class MemoryTransport: Transport {
     var hasClientClosed = false
 
     override func hasPeerEnded() -> Bool { hasClientClosed }
+    override func hasUnreadInput() -> Bool { !unread.isEmpty }
 
     override func write(_ out: OutputBuffer) -> Bool {
         guard !isClosed else { return false }

@@ -11,6 +11,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private static let linkReportDelay: Int64 = 2000
     /// Milliseconds in which the nodes tell a new leader of the clients that they have accepted without one.
     private static let registrationTime: Int64 = 2000
+    /// Milliseconds for which a handover waits until the connection's input is handled. The other node waits for a second.
+    private static let inputTimeout: Int64 = 500
 
     let unverified: UnverifiedTasks
 
@@ -317,6 +319,13 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         guard let session = sessions[epoch], shard.sessions.isSettled(session) else { return }
         // The other connection may be the earlier one, which the log cannot tell yet.
         guard HeldSession.of(session)?.uncommittedConnections ?? 0 == 0 else { return }
+        if session.connection?.delaysTakeover(timeout: Self.inputTimeout) == true {
+            return shard.scheduler.postpone { [unowned self, client = Array(client)] in
+                client.withUnsafeBytes {
+                    wanted(epoch: epoch, client: $0, by: holder, isCleanStart: isCleanStart, isAccepted: isAccepted)
+                }
+            }
+        }
         if isAccepted, session.hasUnretainedWill { session.will = nil }
         shard.sessions.closeForTakeover(session, isDiscarded: isCleanStart)
         if isCleanStart { shard.sessions.terminate(session, reason: .cleanStart) }

@@ -46,12 +46,18 @@ struct Socket {
         return count < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : nil
     }
 
+    /// The bytes in the kernel's receive buffer.
+    var unreadBytes: Int {
+        var count: Int32 = 0
+        return isOpen && ioctl(descriptor, UInt(FIONREAD), &count) == 0 ? Int(count) : 0
+    }
+
     /// Appends everything that the kernel has received, which its receive buffer bounds.
     func receiveRest(into buffer: OutputBuffer) {
-        var waiting: Int32 = 0
-        guard isOpen, ioctl(descriptor, UInt(FIONREAD), &waiting) == 0, waiting > 0 else { return }
-        buffer.reserve(Int(waiting))
-        buffer.advance(receive(into: MutableBytes(start: buffer.writePointer, count: Int(waiting))) ?? 0)
+        let count = unreadBytes
+        guard count > 0 else { return }
+        buffer.reserve(count)
+        buffer.advance(receive(into: MutableBytes(start: buffer.writePointer, count: count)) ?? 0)
     }
 
     /// Sends and consumes as much as the kernel takes.

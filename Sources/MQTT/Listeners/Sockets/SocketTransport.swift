@@ -159,6 +159,8 @@ final class SocketTransport: Transport {
 
     override func hasPeerEnded() -> Bool { socket.hasPeerEnded }
 
+    override func hasUnreadInput() -> Bool { socket.unreadBytes > 0 || decodedRest?.isEmpty == false }
+
     override func isExhausted() -> Bool {
         guard codec != nil, socket.isOpen else { return socket.isExhausted }
         guard socket.hasPeerEnded else { return false }
