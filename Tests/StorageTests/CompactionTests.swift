@@ -4,17 +4,6 @@ import Storage
 import Testing
 
 @Suite struct CompactionTests {
-    private static func wait(_ condition: () throws -> Bool) rethrows {
-        let deadline = ContinuousClock.now + .seconds(20)
-        while try !condition() {
-            guard ContinuousClock.now < deadline else {
-                Issue.record("waited for too long")
-                return
-            }
-            usleep(1000)
-        }
-    }
-
     @Test func `segments go as soon as nothing in them is needed`() throws {
         let directory = TemporaryDirectory()
         let (store, _) = try DurableStore.open(options(directory))
@@ -26,7 +15,7 @@ import Testing
         #expect(directory.logs.count > 8)
         batch.remove(0..<200, from: queue)
         try store.commit(batch)
-        Self.wait { directory.logs.count <= 2 }
+        waitUntil { directory.logs.count <= 2 }
         #expect(store.size(of: queue) == (0, 0))
     }
 
@@ -50,7 +39,7 @@ import Testing
         try life { store, batch in
             batch.remove(1..<200, from: try #require(store.queues().first))
             try store.commit(batch)
-            Self.wait { directory.logs.count <= 2 }
+            waitUntil { directory.logs.count <= 2 }
         }
         try life { store, _ in
             let left = try store.queues().map(store.text(of:))
@@ -77,7 +66,7 @@ import Testing
                 if index % 10 == 0 { try store.commit(batch) }
             }
             try store.commit(batch)
-            Self.wait { store.usage.segments <= 3 }
+            waitUntil { store.usage.segments <= 3 }
             #expect(try store.text(of: old) == ["old"])
             store.close()
         }
@@ -116,7 +105,7 @@ import Testing
                 batch.remove(position, from: queue)
             }
             try store.commit(batch)
-            Self.wait { store.usage.segments <= 8 }
+            waitUntil { store.usage.segments <= 8 }
             store.close()
         }
         unlink(directory.path + "/snapshot")
@@ -165,8 +154,8 @@ import Testing
             }
             try store.log.waitForWriter()
             // The removals fill five segments, and the gaps two.
-            Self.wait { files.trace[calls...].contains("remove") }
-            Self.wait {
+            waitUntil { files.trace[calls...].contains("remove") }
+            waitUntil {
                 let before = directory.logs
                 usleep(100_000)
                 return directory.logs == before
@@ -216,7 +205,7 @@ import Testing
             }
         }
         for thread in threads { thread.join() }
-        Self.wait { store.usage.segments <= 12 }
+        waitUntil { store.usage.segments <= 12 }
         store.close()
     }
 }

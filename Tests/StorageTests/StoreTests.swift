@@ -220,6 +220,25 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true])
+    func `records that are acknowledged when written are synced without a request`(isBackedByRaft: Bool) throws {
+        let directory = TemporaryDirectory()
+        var options = options(directory)
+        options.log.durability = isBackedByRaft ? .fsync : .process
+        let (store, _) = try DurableStore.open(options)
+        defer { store.close() }
+        store.log.setBackedByRaft(isBackedByRaft)
+        let batch = store.makeBatch()
+        let queue = try batch.makeQueue(store, name: "q")
+        for writingNow in [true, false] {
+            try batch.append("a", to: queue)
+            let sequence = try store.commit(batch, writingNow: writingNow)
+            try store.log.waitForWriter()
+            #expect(store.acknowledgeable >= sequence)
+            waitUntil { store.log.synced >= sequence }
+        }
+    }
+
     @Test func `a producer may write by itself, and what it wrote can be read at once`() throws {
         let directory = TemporaryDirectory()
         let (store, _) = try DurableStore.open(options(directory))

@@ -325,3 +325,14 @@ enum LogBytes {
         return bytes
     }
 }
+
+func waitUntil(_ condition: () throws -> Bool) rethrows {
+    let deadline = ContinuousClock.now + .seconds(20)
+    while try !condition() {
+        guard ContinuousClock.now < deadline else {
+            Issue.record("waited for too long")
+            return
+        }
+        usleep(1000)
+    }
+}

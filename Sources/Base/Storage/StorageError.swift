@@ -110,7 +110,7 @@ package enum StorageEvent: Sendable, Equatable {
 package enum Durability: String, Sendable, CaseIterable {
     /// Nothing: what the writer thread has not written yet is lost with the process.
     case none
-    /// It was written to the kernel: it survives the death of the process, not of the machine.
+    /// It was written to the kernel: it survives the death of the process. A sync follows within a second.
     case process
     /// It was synced to the disk (fdatasync): it survives power loss.
     case fsync

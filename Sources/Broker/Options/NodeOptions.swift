@@ -38,7 +38,7 @@ package struct NodeOptions: Sendable {
 package struct StorageOptions: Sendable {
     /// Made when it is not there; its parent must be.
     package var directory: String
-    package var durability = Durability.process
+    package var durability = Durability.fsync
     package var files: any FileOperations = SystemFiles()
     /// False for an ``EmbeddedBroker``, which does the work of the stores' and the session log's threads itself.
     var hasThreads = true

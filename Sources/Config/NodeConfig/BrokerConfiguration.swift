@@ -64,10 +64,10 @@ package struct BrokerConfiguration: Sendable {
             system.group("sys_event_messages", doc: "Which events are published on `$SYS/brokers/<node>/clients/…`."))
         alarm = AlarmOptions(keys.group("alarm", doc: "Alarm actions and history."))
         durability = keys.declare(
-            "durability", FieldType<DurabilityMode>.choice, default: .process, emqx: .other("durable_sessions.enable"),
+            "durability", FieldType<DurabilityMode>.choice, default: .fsync, emqx: .other("durable_sessions.enable"),
             doc:
-                "When a message is acknowledged: `process` (written to the kernel: survives a crash "
-                + "of the process), `fsync` (synced to the disk: survives power loss), `none` (memory only: a restart loses all "
+                "When a message is acknowledged: `fsync` (synced to the disk), `process` (written to the kernel, and "
+                + "synced within a second: a power loss takes that second), `none` (memory only: a restart loses all "
                 + "sessions, their queues, retained and delayed messages). Several core nodes always sync the session log."
         )
         rules = RuleFileSettings(root: keys)

@@ -501,7 +501,7 @@ def test_fsync_acknowledges_after_the_sync(sluice, client, topic, tmp_path):
     trace = tmp_path / "trace"
     if not shutil.which("strace") or subprocess.run(["strace", "-o", "/dev/null", "true"]).returncode != 0:
         pytest.skip("strace is not there or not permitted")
-    broker = sluice({"durability": "fsync"}, wrapper=[
+    broker = sluice(wrapper=[
         "strace", "-f", "-o", str(trace), "-e", "trace=pwritev,fdatasync,sendto"])
     name = unique()
     client(broker, name, clean=False).subscribe(topic, qos=2)

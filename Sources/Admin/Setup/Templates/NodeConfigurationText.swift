@@ -202,20 +202,14 @@ struct NodeConfigurationText {
         """
 
     private var rest: String {
-        let durability = """
-
-
-            # An acknowledged message survives a crash of the process. With fsync, it also survives a power loss.
-            durability: process
-            """
-        return """
+        """
             # Create rules in the dashboard, or save rule files in this folder. A change is applied within a second\(plan.isCluster ? ", on all nodes" : "").
             rules:
               paths: [rules]
 
             # The metrics on the dashboard's port need an API key.
             prometheus:
-              enable_basic_auth: true\(plan.cores.count > 1 ? "" : durability)
+              enable_basic_auth: true
             """
     }
 

@@ -5,6 +5,8 @@ import Glibc
 /// may do it itself with ``writeNow()`` when nothing else is being written.
 extension SegmentLog {
     private static let retryMilliseconds: Int64 = 100
+    /// Milliseconds for which ``Durability/process`` leaves written records unsynced.
+    private static let syncInterval: Int64 = 1000
 
     func writerLoop() {
         while waitForWork() { if !runWriterPass() { restBeforeRetry() } }
@@ -41,6 +43,9 @@ extension SegmentLog {
     private func waitForWork() -> Bool {
         monitor.withLock {
             while true {
+                if let deadline = syncDeadline, deadline <= MonotonicClock.milliseconds {
+                    (syncTarget, syncDeadline) = (max(syncTarget, written), nil)
+                }
                 if !isWriting {
                     if failure != nil {
                         if isStopping { return false }
@@ -56,7 +61,13 @@ extension SegmentLog {
                     }
                 }
                 deferral.beginWait()
-                if deferral.isPolling { monitor.wait(milliseconds: WriteDeferral.interval) } else { monitor.wait() }
+                if deferral.isPolling {
+                    monitor.wait(milliseconds: WriteDeferral.interval)
+                } else if let syncDeadline {
+                    monitor.wait(milliseconds: max(0, syncDeadline - MonotonicClock.milliseconds))
+                } else {
+                    monitor.wait()
+                }
                 deferral.endWait()
             }
             takeRole()
@@ -79,7 +90,9 @@ extension SegmentLog {
             isWriting = false
             // A producer that wrote by itself must not wake the writer's thread for nothing.
             let isWork = !pending.isEmpty || !work.isEmpty || syncTarget > synced || reserve.isFull
-            if isWork || blocked > 0 || isStopping || failure != nil { monitor.wakeAll() }
+            let schedulesSync = syncDeadline == nil && durability == .process && synced < written
+            if schedulesSync { syncDeadline = MonotonicClock.milliseconds + Self.syncInterval }
+            if isWork || schedulesSync || blocked > 0 || isStopping || failure != nil { monitor.wakeAll() }
         }
         notifyWaiters()
     }
@@ -105,7 +118,7 @@ extension SegmentLog {
     /// - Returns: whether all that this thread appended before is written now.
     package func writeNow() -> Bool {
         let took = monitor.withLock { () -> Bool in
-            guard !isWriting, failure == nil, work.isEmpty, !pending.isEmpty, options.durability != .fsync else {
+            guard !isWriting, failure == nil, work.isEmpty, !pending.isEmpty, durability != .fsync else {
                 if !isWriting, !pending.isEmpty { monitor.wakeAll() }
                 return false
             }
@@ -210,7 +223,7 @@ extension SegmentLog {
 
     private var needsSync: Bool {
         guard synced < written else { return false }
-        if options.durability == .fsync { return true }
+        if durability == .fsync { return true }
         return monitor.withLock { syncTarget > synced }
     }
 

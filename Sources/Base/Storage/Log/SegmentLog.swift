@@ -36,6 +36,8 @@ package final class SegmentLog: @unchecked Sendable {
     var blocked = 0
     /// Somebody waits for ``synced`` to reach this.
     var syncTarget: UInt64 = 0
+    /// Monotonic milliseconds at which ``Durability/process`` syncs what has been written.
+    var syncDeadline: Int64?
     var deferral = WriteDeferral()
 
     // Whoever has the writer's role.
@@ -55,6 +57,7 @@ package final class SegmentLog: @unchecked Sendable {
     private let admissionBits = Atomic<UInt8>(0)
     /// Changed under the monitor.
     let isHalfFull = Atomic(false)
+    private let isBackedByRaft = Atomic(false)
     private var thread: NamedThread?
     private let lockDescriptor: Int32
     let segmentList: SegmentList
@@ -120,9 +123,16 @@ package final class SegmentLog: @unchecked Sendable {
     /// The last record that was handed over.
     package var committed: UInt64 { committedMark.load(ordering: .acquiring) }
 
-    /// Acknowledgements for records up to this one may leave, as ``LogOptions/durability`` says.
+    /// The configured durability, or less while a Raft log has synced the same records.
+    var durability: Durability {
+        options.durability == .fsync && isBackedByRaft.load(ordering: .relaxed) ? .process : options.durability
+    }
+
+    package func setBackedByRaft(_ isBacked: Bool) { isBackedByRaft.store(isBacked, ordering: .relaxed) }
+
+    /// Acknowledgements for records up to this one may leave, as ``durability`` says.
     package var acknowledgeable: UInt64 {
-        switch options.durability {
+        switch durability {
         case .none: committed
         case .process: written
         case .fsync: synced

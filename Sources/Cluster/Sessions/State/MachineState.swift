@@ -155,6 +155,7 @@ final class MachineState {
             }
             value.append(littleEndian: lastDataSequence)
         }
+        store.log.setBackedByRaft(position.isReplicated)
         return try writesCommits ? store.commit(batch, writingNow: true) : store.commitUnwritten(batch)
     }
 }
