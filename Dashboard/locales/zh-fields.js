@@ -152,8 +152,8 @@ export default {
   "max_batch_bytes: Maximum size of one partition's batch, and so of one record.":
     ["批次大小上限", "单个分区一批消息的大小上限，也是单条消息的上限。"],
   "max_buffer_bytes: Alias of buffer.max_bytes.": ["缓冲区大小上限", "buffer.max_bytes 的别名。"],
-  "max_bytes: Defaults to 1GB on disk, or 256MB in memory and for a file sink; more with a large mqtt.max_packet_size.":
-    ["大小上限", "磁盘上默认为 1GB，内存中及文件动作默认为 256MB；mqtt.max_packet_size 较大时会相应增大。"],
+  "max_bytes: Defaults to 1GB on disk, or 256MB in memory; more with a large mqtt.max_packet_size.":
+    ["大小上限", "磁盘上默认为 1GB，内存中默认为 256MB；mqtt.max_packet_size 较大时会相应增大。"],
   "max_bytes: Maximum batch size.": ["每批大小上限", "一批的大小上限。"],
   "max_bytes: Maximum size of a node's own files.": ["总大小上限", "每个节点自身文件的总大小上限。"],
   "max_bytes: Of the response's body and of the reply's payload.":
@@ -194,8 +194,7 @@ export default {
   "method: The HTTP method, in lower or upper case.": ["请求方法", "HTTP 方法，大小写均可。"],
   "min_free: With less free space, files are deleted early; defaults to 5% of the disk, within 32MB to 1GB.":
     ["最小剩余空间", "剩余空间低于此值时提前删除文件；默认为磁盘的 5%，介于 32MB 和 1GB 之间。"],
-  "mode: Where rows are queued; default: disk, or memory for a file sink.":
-    ["存储位置", "记录在何处排队；默认为 disk，文件动作默认为 memory。"],
+  "mode: Where rows are queued; default: disk.": ["存储位置", "记录在何处排队；默认为 disk。"],
   "mqtt_properties: Templates, keyed by MQTT property name.": ["MQTT 属性", "模板，以 MQTT 属性名为键。"],
   "multiplier: The backoff factor.": ["退避倍数", "每次重试间隔增长的倍数。"],
   "name: Names an inline action, so that its queued rows follow it through any edit.":

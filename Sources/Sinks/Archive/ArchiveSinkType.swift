@@ -105,12 +105,10 @@ struct ArchiveSinkType: SinkType {
             copies: values[Fields.copies],
             runtime: environment.runtime, setAlarm: environment.setAlarm)
         var worker = WorkerSettings.file
-        worker.isStored =
-            environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"
-        worker.setDefaultBuffer(worker.isStored ? 1 << 30 : worker.maxBytes, environment)
+        worker.setBuffer(mode: values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode], environment)
         // Each batch costs two syncs, and two more for its trace records.
         worker.batch.maxMessages = 10_000
-        worker.readBufferAndBatch(values, environment)
+        worker.readBufferAndBatch(values)
         if !values[DeliveryFields.batch].isSet(DeliveryFields.Batch.maximumBytes) { worker.batch.maxBytes = 8 << 20 }
         let redaction = redaction(values, environment.payloads)
         let renderer = ArchiveRenderer(directory: environment.archives.directory(of: settings.name), redaction)

@@ -80,11 +80,11 @@ package enum DeliveryFields {
 
     package enum Buffer {
         package static let mode = Field(
-            "mode", .choice("disk", "memory"), doc: "Where rows are queued; default: disk, or memory for a file sink.")
+            "mode", .choice("disk", "memory"), doc: "Where rows are queued; default: disk.")
         package static let maximumBytes = Field(
             "max_bytes", .byteSize(.kilobytes(64)...(.gigabytes(1024))),
             doc:
-                "Defaults to 1GB on disk, or 256MB in memory and for a file sink; more with a large mqtt.max_packet_size."
+                "Defaults to 1GB on disk, or 256MB in memory; more with a large mqtt.max_packet_size."
         )
         package static let maximumAge = Field(
             "max_age",

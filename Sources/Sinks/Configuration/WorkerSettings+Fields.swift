@@ -7,18 +7,19 @@ extension WorkerSettings {
     /// All keys of an action that sends to a server: its queue is on disk and replicated unless they say otherwise.
     mutating func readDelivery(_ action: SinkConfiguration, _ environment: SinkEnvironment) {
         let buffer = action.values[DeliveryFields.replicableBuffer]
-        isStored = environment.hasStore && buffer[DeliveryFields.Buffer.mode] != "memory"
         replication = buffer[DeliveryFields.Buffer.replicate]
-        // In memory as much as EMQX gives each of its workers.
-        setDefaultBuffer(isStored ? 1 << 30 : 256 << 20, environment)
+        setBuffer(mode: buffer[DeliveryFields.Buffer.mode], environment)
         keepsExpiredRows = environment.hasStore
         readResourceOptions(action.values)
         readScheduling(action.values, syntax: action.syntax)
-        readBufferAndBatch(action.values, environment)
+        readBufferAndBatch(action.values)
     }
 
-    mutating func setDefaultBuffer(_ bytes: Int, _ environment: SinkEnvironment) {
-        maxBytes = max(bytes, 2 * environment.largestRowBytes)
+    /// Queues on disk unless `buffer.mode` says otherwise, and sets the default size.
+    mutating func setBuffer(mode: String? = nil, _ environment: SinkEnvironment) {
+        isStored = environment.hasStore && mode != "memory"
+        // A memory buffer is as large as that of one of EMQX's workers.
+        maxBytes = max(isStored ? 1 << 30 : 256 << 20, 2 * environment.largestRowBytes)
     }
 
     /// EMQX's `resource_opts`.
@@ -31,10 +32,9 @@ extension WorkerSettings {
         if let time = resource[Fields.batchTime] { batch.maxWait = time }
     }
 
-    mutating func readBufferAndBatch(_ values: ConfigValues, _ environment: SinkEnvironment) {
+    mutating func readBufferAndBatch(_ values: ConfigValues) {
         typealias Fields = DeliveryFields
         let (buffer, batches) = (values[Fields.memoryBuffer], values[Fields.batch])
-        if buffer[Fields.Buffer.mode] == "disk" { isStored = environment.hasStore }
         if let size = buffer[Fields.Buffer.maximumBytes] { maxBytes = size.bytes }
         if let age = buffer[Fields.Buffer.maximumAge] { maxAge = age.finite }
         onFull = buffer[Fields.Buffer.onFull]

@@ -34,9 +34,9 @@ struct DiskLogSinkType: SinkType {
         // The open file counts too.
         settings.maxFiles = max(connector[Fields.maximumFiles] - 1, 1)
         var worker = WorkerSettings.file
-        worker.setDefaultBuffer(worker.maxBytes, environment)
+        worker.setBuffer(environment)
         worker.readResourceOptions(action.values)
-        return try .file(action.name, settings, worker: worker, hasStore: environment.hasStore)
+        return try .file(action.name, settings, worker: worker)
     }
 
     private func template(_ action: SinkConfiguration) -> YAMLNode? {

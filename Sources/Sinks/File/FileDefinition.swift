@@ -5,13 +5,10 @@ extension SinkDefinition {
     /// Lines in files.
     /// - Throws: what is wrong with the settings, in words.
     package static func file(
-        _ name: String, _ settings: FileSettings, worker: WorkerSettings = .file, hasStore: Bool = false
+        _ name: String, _ settings: FileSettings, worker: WorkerSettings = .file
     ) throws(SinkFailure) -> SinkDefinition {
         let renderer = try FileRenderer(settings)
         let path = renderer.path
-        var worker = worker
-        // Nothing will be written before the path or the unit is changed, so the rows have to outlast a restart.
-        if hasStore, OpenDirectory.isObstructed(path.directory) { worker.isStored = true }
         return SinkDefinition(
             name: name, type: "file", worker: worker.inOrder(renderer.constantTarget == nil ? .target : .total),
             renderer: renderer,

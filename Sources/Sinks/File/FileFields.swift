@@ -41,7 +41,7 @@ package enum FileActionFields {
         "compress", FieldType<FileCompression>.choice, default: FileCompression.none, hotReload: true,
         doc: "Compresses rotated files, and dated files whose period has passed.")
     package static let fsync = Field(
-        "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are synced to disk."
+        "fsync", .fsync, default: .always, hotReload: true, doc: "When lines are synced to disk."
     ).with(.plain)
     package static let maximumOpenFiles = Field(
         "max_open_files", .int(1...4096), default: 64, hotReload: true,

@@ -58,7 +58,7 @@ package struct FileSettings: Sendable {
     /// The oldest files are deleted while all files together are larger; nil for no limit.
     package var maxBytes: Int?
     package var compression = FileCompression.none
-    package var sync = FileSync.interval(.seconds(1))
+    package var sync = FileSync.always
     package var maxOpenFiles = 64
 
     var deletesAcrossPaths: Bool { maxAge != nil || maxBytes != nil }

@@ -51,8 +51,8 @@ struct FileSinkType: SinkType {
         settings.sync = values[Fields.fsync]
         settings.maxOpenFiles = values[Fields.maximumOpenFiles]
         var worker = WorkerSettings.file
-        worker.setDefaultBuffer(worker.maxBytes, environment)
-        worker.readBufferAndBatch(values, environment)
-        return try .file(action.name, settings, worker: worker, hasStore: environment.hasStore)
+        worker.setBuffer(mode: values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode], environment)
+        worker.readBufferAndBatch(values)
+        return try .file(action.name, settings, worker: worker)
     }
 }

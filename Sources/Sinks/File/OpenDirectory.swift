@@ -5,15 +5,6 @@ internal import Glibc
 final class OpenDirectory {
     let descriptor: Int32
 
-    /// Whether a directory, which need not exist yet, stays unusable until the service's unit or a mount changes.
-    static func isObstructed(_ path: String) -> Bool {
-        let parts = path.split(separator: "/")
-        let existing = (0...parts.count).reversed().lazy.map { "/" + parts[..<$0].joined(separator: "/") }
-            .first { access($0, F_OK) == 0 }
-        if let existing, access(existing, W_OK) != 0, errno == EROFS { return true }
-        return ServiceSandbox.current.obstacle(to: path) != nil
-    }
-
     /// Opens an absolute path that the operator wrote; links in it are followed.
     /// - Parameter create: whether missing directories are created.
     init(path: String, create: Bool = false) throws(FileError) {

@@ -19,14 +19,13 @@ extension SinkDefinition {
             type.actionFields.field(named: DeliveryFields.replicableBuffer.name)?.nested?
             .field(named: DeliveryFields.Buffer.replicate.name) != nil
         var worker = WorkerSettings()
-        worker.setDefaultBuffer(worker.maxBytes, environment)
+        // The rows go to the disk also with `mode: memory`, since the remedy may be a restart.
+        worker.setBuffer(environment)
         if let size = buffer[DeliveryFields.Buffer.maximumBytes] ?? resource[DeliveryFields.Resource.maximumBufferBytes]
         {
             worker.maxBytes = size.bytes
         }
         worker.onFull = buffer[DeliveryFields.Buffer.onFull]
-        // Also with `mode: memory`, since the remedy may be a restart.
-        worker.isStored = environment.hasStore
         if canReplicate, buffer[DeliveryFields.Buffer.mode] != "memory" {
             worker.replication = buffer[DeliveryFields.Buffer.replicate]
         }
