@@ -209,6 +209,7 @@ package struct MessageInjector: Sendable {
             return switch rejection {
             case .invalidTopic: .invalid("the special topic is invalid")
             case .delayedStoreFull: .failed("the delayed message store is full")
+            case .notRetainable(let limit): .failed(limit.explanation)
             case .invalidPayload(_, let fault), .failedTransformation(_, let fault):
                 .rejected(rejection.explanation, fault: fault)
             }

@@ -15,6 +15,7 @@ final class PublishHandler {
     private let pipeline: PublishPipeline
     private let admission: PublishAdmission
     private let topics: SpecialTopics
+    private let retained: RetainedPublisher
     private let rules: RuleStage
     private let authorizer: Authorizer
     private let flow: FlowControl
@@ -24,7 +25,7 @@ final class PublishHandler {
 
     init(
         routes: RouteResolver, payloads: PayloadStage, pipeline: PublishPipeline, admission: PublishAdmission,
-        topics: SpecialTopics, rules: RuleStage,
+        topics: SpecialTopics, retained: RetainedPublisher, rules: RuleStage,
         authorizer: Authorizer, flow: FlowControl, inboundFlows: (any InboundFlowRecording)?,
         commits: (any CommitOrdering)?, storage: (any StorageStatus)?, context: ShardContext
     ) {
@@ -35,6 +36,7 @@ final class PublishHandler {
         self.pipeline = pipeline
         self.admission = admission
         self.topics = topics
+        self.retained = retained
         self.rules = rules
         self.authorizer = authorizer
         self.flow = flow
@@ -286,6 +288,10 @@ final class PublishHandler {
             refuseUnstored(packet, isCounted: false, session, connection)
             return false
         }
+        if message.traits.isRetained, packet.qos != .atMostOnce, let limit = retained.refusal(of: message) {
+            refuseUnstored(packet, at: limit, isCounted: false, session, connection)
+            return false
+        }
         connection.reader.countMessage(qos: packet.qos.rawValue)
         context.counters.countReceived(qos: packet.qos.rawValue)
         return true
@@ -534,11 +540,18 @@ final class PublishHandler {
     /// MQTT 5 gets 0x97. An MQTT 3 acknowledgement cannot refuse, so the connection is closed, as is one that has to
     /// announce itself again. [MQTT3-4.8.0-2]
     @inline(never)
-    private func refuseUnstored(_ packet: PublishView, isCounted: Bool, _ session: Session, _ connection: Connection) {
+    private func refuseUnstored(
+        _ packet: PublishView, at limit: RetainedLimit? = nil, isCounted: Bool, _ session: Session,
+        _ connection: Connection
+    ) {
         if packet.qos == .exactlyOnce { endFlow(of: packet, session) }
+        // A new connection would meet the same limit, so the client stays connected.
+        if connection.isV5, let limit {
+            return connection.writer.answer(packet, .quotaExceeded, because: limit.explanation)
+        }
         if connection.isV5 { connection.writer.answer(packet, .quotaExceeded) }
         guard !connection.isV5 || connection.mayAnnounce(with: packet, isCounted: isCounted) else { return }
-        connection.close(reason: Self.refusalReason, code: .quotaExceeded)
+        connection.close(reason: Self.refusalReason, code: .quotaExceeded, detail: limit?.explanation)
     }
 
     private func endFlow(of packet: PublishView, _ session: Session) {

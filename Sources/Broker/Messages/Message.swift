@@ -195,5 +195,12 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost, now: wall / 1000)
     }
     /// What the message takes in memory, for the bounds of queues.
-    var byteCount: Int { header.topicCount + header.propertiesCount + header.payloadCount + 96 }
+    var byteCount: Int { header.topicCount + header.propertiesCount + header.payloadCount + Self.overhead }
+
+    /// The ``byteCount`` that a copy would have.
+    static func byteCount(of view: MessageView) -> Int {
+        view.topic.count + view.properties.count + view.payload.count + overhead
+    }
+
+    private static var overhead: Int { 96 }
 }

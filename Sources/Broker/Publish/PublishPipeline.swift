@@ -276,7 +276,7 @@ final class PublishPipeline {
                 return Outcome(rejection: failure.rejection)
             }
             let route = routes.route(for: draft.message.topic).takeUnretainedValue()
-            var outcome = delayOrDispatch(draft.message, Publication(), on: route, dueAt: dueAt, as: .new)
+            var outcome = delayOrDispatch(draft.message, Publication(), on: route, dueAt: dueAt, as: handling)
             outcome.isRerouted = checks.changesRouting
             return outcome
         }
@@ -286,6 +286,9 @@ final class PublishPipeline {
     private func delayOrDispatch(
         _ view: MessageView, _ publication: consuming Publication, on route: Route, dueAt: Int64?, as handling: Handling
     ) -> Outcome {
+        if handling == .retriable, let limit = retained.refusal(of: view) {
+            return Outcome(rejection: .notRetainable(limit))
+        }
         if let dueAt {
             return topics.delay(view, until: dueAt).map { Outcome(storage: $0) }
                 ?? Outcome(rejection: .delayedStoreFull)

@@ -24,14 +24,35 @@ final class RetainedPublisher {
         self.forwarding = forwarding
     }
 
+    /// Tests a retained QoS 1 or 2 message before anybody gets it, so that its producer can be told, and counts a refusal.
+    /// A message that cannot be retained never deletes the previous one. [~MQTT3-3.3.1-7]
+    @inline(never)
+    func refusal(of message: MessageView) -> RetainedLimit? {
+        guard message.traits.isRetained, message.traits.qos > 0, context.settings.retainerEnabled,
+            !message.payload.isEmpty
+        else { return nil }
+        let isTooLarge = message.payload.count > context.settings.retainedPayloadLimit
+        let limit = isTooLarge ? RetainedLimit.payloadSize : store.limit(metBy: message)
+        if let limit { count(limit) }
+        return limit
+    }
+
+    private func count(_ limit: RetainedLimit) {
+        switch limit {
+        case .payloadSize: context.counters.retainedTooLarge.add(1)
+        case .capacity: context.counters.retainedFull.add(1)
+        case .depth: context.counters.retainedTooDeep.add(1)
+        }
+    }
+
     @inline(never)
     func retain(_ message: MessageView) -> StorageEffect {
         guard context.settings.retainerEnabled, !BirthRecord.isRecord(message.topic) else { return [] }
         // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT3-3.3.1-10] [MQTT3-3.3.1-11]
-        if message.payload.count == 0 { return delete(by: message) }
+        if message.payload.count == 0 { return delete(message.topic, qos: message.traits.qos, by: message.publisher?.writer) }
         guard message.payload.count <= context.settings.retainedPayloadLimit else {
-            context.counters.retainedTooLarge.add(1)
-            return deletePrevious(message)
+            count(.payloadSize)
+            return []
         }
         var message = message
         if context.settings.retainedExpiryInterval > 0, !message.traits.hasExpiry {
@@ -48,10 +69,6 @@ final class RetainedPublisher {
     func isSuperseded(_ message: MessageView) -> Bool {
         message.publisher?.writer.flatMap { store.successor(of: $0, on: message.topic, wall: context.wall) }?.isWill
             == false
-    }
-
-    private func delete(by message: MessageView) -> StorageEffect {
-        delete(message.topic, qos: message.traits.qos, by: message.publisher?.writer)
     }
 
     /// - Parameter qos: of the message that deletes it.
@@ -111,20 +128,13 @@ final class RetainedPublisher {
             if message.traits.qos > 0 {
                 effect.formUnion(recorder?.replicate(retained: message.view, topic: message.view.topic, stamp) ?? [])
             }
-        // A QoS 1 or 2 publisher is told of the refusal, so the previous message stays.
-        case .refused: if message.traits.qos == 0 { effect.formUnion(deletePrevious(message.view)) }
         case .full:
-            context.counters.retainedFull.add(1)
-            effect.formUnion(deletePrevious(message.view))
-        case .tooDeep: context.counters.retainedTooDeep.add(1)
-        case .older: break
+            count(.capacity)
+            // Another shard has taken the room since ``refusal(of:)``, and the client can still be told.
+            if message.traits.qos > 0, writer?.isWill == false { effect.insert(.refused) }
+        case .tooDeep: count(.depth)
+        case .refused, .older: break
         }
         return effect
-    }
-
-    /// A message that cannot be retained still replaces the previous one, which is no longer the latest.
-    /// [MQTT-3.3.1-5] [MQTT3-3.3.1-7]
-    private func deletePrevious(_ message: MessageView) -> StorageEffect {
-        store.hasMessage(on: message.topic) ? delete(by: message) : []
     }
 }

@@ -21,12 +21,13 @@ final class SpecialTopics: TopicCheck {
     private let rewriter: TopicRewriter?
     private let rewritesPublishes: Bool
     private let delayed: DelayedStore
+    private let retained: RetainedPublisher
     private let access: AccessControl?
     private let rules: RuleStage
     private let recorder: (any DelayedRecording)?
 
     init(
-        delayed: DelayedStore, access: AccessControl?, rules: RuleStage, recorder: (any DelayedRecording)?,
+        delayed: DelayedStore, retained: RetainedPublisher, access: AccessControl?, rules: RuleStage, recorder: (any DelayedRecording)?,
         context: ShardContext
     ) throws(RewriteError) {
         let rewrites = context.settings.topics.rewrites
@@ -35,6 +36,7 @@ final class SpecialTopics: TopicCheck {
         self.rewriter = rewriter
         rewritesPublishes = rewriter?.rewritesPublishes ?? false
         self.delayed = delayed
+        self.retained = retained
         self.access = access
         self.rules = rules
         self.recorder = recorder
@@ -170,18 +172,23 @@ final class SpecialTopics: TopicCheck {
         var view = message.view
         defer { withExtendedLifetime(message) {} }
         guard applies(to: view.topic) else {
-            try rules.republishCheck.check(view)
+            try check(republished: view)
             return false
         }
         var isDelayed = false
         try resolve(message.view.topic, publisher: message.view.publisher) { resolution throws(MessageRejection) in
             guard case .topic(let topic, let dueAt) = resolution else { throw .invalidTopic }
             view.topic = topic
-            try rules.republishCheck.check(view)
+            try check(republished: view)
             isDelayed = dueAt != nil
         }
         guard !isDelayed || delayed.reserve(for: message) else { throw .delayedStoreFull }
         return isDelayed
+    }
+
+    private func check(republished message: MessageView) throws(MessageRejection) {
+        try rules.republishCheck.check(message)
+        if message.traits.isRetained, let limit = retained.refusal(of: message) { throw .notRetainable(limit) }
     }
 
     func endReservation(of message: Message) { delayed.endReservation(of: message) }
@@ -191,6 +198,7 @@ final class SpecialTopics: TopicCheck {
     func report(_ rejection: MessageRejection, of message: Message) {
         var view = message.view
         defer { withExtendedLifetime(message) {} }
+        if case .notRetainable = rejection { return }
         guard rejection == .delayedStoreFull else { return reportRefused(view) }
         resolve(view.topic, publisher: view.publisher) { resolution in
             if case .topic(let topic, _) = resolution { view.topic = topic }

@@ -3,6 +3,7 @@ import RuleEngine
 /// Why a message cannot be published.
 enum MessageRejection: Error, Equatable {
     case invalidTopic, delayedStoreFull
+    case notRetainable(RetainedLimit)
     /// By a declaration or a validation.
     case invalidPayload(check: String, fault: String)
     case failedTransformation(check: String, fault: String)
@@ -11,6 +12,7 @@ enum MessageRejection: Error, Equatable {
         switch self {
         case .invalidTopic: "the $delayed prefix or the rewritten topic is invalid"
         case .delayedStoreFull: "the store of delayed messages is full"
+        case .notRetainable(let limit): limit.explanation
         case .invalidPayload(let check, _): "the payload is invalid under \(check)"
         case .failedTransformation(let check, _): "\(check) has failed"
         }
@@ -20,7 +22,7 @@ enum MessageRejection: Error, Equatable {
     var fullExplanation: String {
         switch self {
         case .invalidPayload(_, let fault), .failedTransformation(_, let fault): "\(explanation): \(fault)"
-        case .invalidTopic, .delayedStoreFull: explanation
+        case .invalidTopic, .delayedStoreFull, .notRetainable: explanation
         }
     }
 
@@ -31,7 +33,7 @@ enum MessageRejection: Error, Equatable {
         switch self {
         case .invalidPayload: .rejected(name: "validation_failed", reason: fullExplanation)
         case .failedTransformation: .rejected(name: "transformation_failed", reason: fullExplanation)
-        case .invalidTopic, .delayedStoreFull: .republish(explanation)
+        case .invalidTopic, .delayedStoreFull, .notRetainable: .republish(explanation)
         }
     }
 }

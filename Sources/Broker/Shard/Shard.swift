@@ -88,8 +88,11 @@ final class Shard: @unchecked Sendable {
             ignoresSystemTopics: options.ignoresSystemTopics, rowStore: rowStore, shard: context)
         rules.authorizes = access?.authorizes ?? false
 
+        retained = RetainedPublisher(
+            store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
+            context: context)
         topics = try SpecialTopics(
-            delayed: node.delayed, access: access, rules: rules, recorder: delayedRecorder, context: context)
+            delayed: node.delayed, retained: retained, access: access, rules: rules, recorder: delayedRecorder, context: context)
         rules.republisher.topics = topics
         let streams = StreamAccess(service: { node.streams.withLock { $0 } }, mount: topics.resolve(filter:publisher:))
         drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
@@ -106,9 +109,6 @@ final class Shard: @unchecked Sendable {
             queues: persistence?.queues, forwarding: forwarding, context: context)
 
         routes = RouteResolver(router: router, rules: rules.sets, retained: node.retained, context: context)
-        retained = RetainedPublisher(
-            store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
-            context: context)
         payloads = PayloadStage(
             routes: routes, rules: rules, drops: drops, births: BirthTracker(store: node.retained, retained: retained),
             context: context)
@@ -178,7 +178,7 @@ final class Shard: @unchecked Sendable {
             authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission,
             publishes: PublishHandler(
                 routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
-                rules: rules, authorizer: authorizer, flow: flow, inboundFlows: persistence?.inboundFlows,
+                retained: retained, rules: rules, authorizer: authorizer, flow: flow, inboundFlows: persistence?.inboundFlows,
                 commits: commits, storage: storage, context: context),
             acknowledgements: AcknowledgementHandler(
                 delivery: delivery, rules: rules.events, recorder: persistence?.acknowledgements,

@@ -1,6 +1,7 @@
 import Buffers
 import Mesh
 import Synchronization
+import Topics
 
 /// The retained message of each topic, for the whole node and longer than any session. [MQTT3-3.1.2-7]
 ///
@@ -174,24 +175,51 @@ final class RetainedStore: Sendable {
         }
     }
 
+    /// The limit that ``store(_:stamp:wall:persist:discard:)`` would meet at the moment.
+    func limit(metBy message: MessageView) -> RetainedLimit? {
+        let depth = TopicSyntax.levels(message.topic)
+        guard depth <= Self.deepest else { return .depth }
+        let size = Message.byteCount(of: message)
+        return state.withLock { state in
+            // Far from the limits, the topic need not be looked up.
+            if hasRoom(isNewTopic: true, growth: size + depth * Self.levelSize, state) { return nil }
+            let (level, known) = Self.descend(Self.levels(of: message.topic), from: state.root)
+            let old = known == depth ? level.message : nil
+            let growth = size - (old?.byteCount ?? 0) + (depth - known) * Self.levelSize
+            return hasRoom(isNewTopic: old == nil, growth: growth, state) ? nil : .capacity
+        }
+    }
+
+    private func hasRoom(isNewTopic: Bool, growth: Int, _ state: State) -> Bool {
+        (!isNewTopic || limit == 0 || state.count < limit)
+            && (byteLimit == 0 || growth <= 0 || state.bytes + growth <= byteLimit)
+    }
+
+    /// Follows a topic's levels as far as they exist.
+    /// - Returns: the last such level, and their number.
+    private static func descend(_ levels: [[UInt8]], from root: Level, visit: (Level) -> Void = { _ in })
+        -> (level: Level, known: Int)
+    {
+        var (level, known) = (root, 0)
+        visit(root)
+        while known < levels.count, let next = level.children[levels[known]] {
+            (level, known) = (next, known + 1)
+            visit(level)
+        }
+        return (level, known)
+    }
+
     /// - Parameter hasArrived: it comes from another node.
     private func place(
         _ message: Message, _ levels: [[UInt8]], _ state: inout State, isBounded: Bool = true, hasArrived: Bool = false,
         _ persist: () -> Bool
     ) -> Outcome {
-        var level = state.root
-        let arrival = hasArrived ? level.lastArrival + 1 : 0
-        if hasArrived { level.lastArrival = arrival }
-        var known = 0
-        while known < levels.count, let next = level.children[levels[known]] {
-            level = next
-            if hasArrived { level.lastArrival = arrival }
-            known += 1
-        }
+        let arrival = hasArrived ? state.root.lastArrival + 1 : 0
+        let (last, known) = Self.descend(levels, from: state.root) { if hasArrived { $0.lastArrival = arrival } }
+        var level = last
         let old = known == levels.count ? level.message : nil
-        if old == nil, isBounded, limit > 0, state.count >= limit { return .full }
         let growth = message.byteCount - (old?.byteCount ?? 0) + (levels.count - known) * Self.levelSize
-        guard !isBounded || byteLimit == 0 || growth <= 0 || state.bytes + growth <= byteLimit else { return .full }
+        guard !isBounded || hasRoom(isNewTopic: old == nil, growth: growth, state) else { return .full }
         guard persist() else { return .refused }
         for name in levels[known...] {
             let next = Level()
@@ -275,12 +303,9 @@ final class RetainedStore: Sendable {
     }
 
     private static func find(_ topic: Bytes, in root: Level) -> Message? {
-        var level = root
-        for name in levels(of: topic) {
-            guard let next = level.children[name] else { return nil }
-            level = next
-        }
-        return level.message
+        let levels = levels(of: topic)
+        let (level, known) = descend(levels, from: root)
+        return known == levels.count ? level.message : nil
     }
 
     /// Forgets deletions that every node has heard of by now, or for which there is no room.

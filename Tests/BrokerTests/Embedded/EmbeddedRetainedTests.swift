@@ -1,8 +1,9 @@
 import Broker
 import MQTTCodec
+import NodeConfig
 import Testing
 
-/// A retained PUBLISH and a SUBSCRIBE whose ticks overlap on two shards.
+/// The retainer's limits, and a retained PUBLISH and a SUBSCRIBE whose ticks overlap on two shards.
 @Suite struct EmbeddedRetainedTests {
     private let publish = Packet.publish(
         PublishPacket(topic: "a/b", payload: Array("on".utf8), qos: .atLeastOnce, isRetained: true, packetIdentifier: 1)
@@ -11,6 +12,50 @@ import Testing
     private func subscribe(_ filter: String) -> Packet {
         let entry = SubscribePacket.Entry(filter: filter, options: SubscriptionOptions(qos: .atLeastOnce))
         return .subscribe(SubscribePacket(packetIdentifier: 1, subscriptions: [entry]))
+    }
+
+    private func retain(_ topic: String, size: Int, qos: QoS) -> Packet {
+        .publish(
+            PublishPacket(
+                topic: topic, payload: Array(repeating: 0x78, count: size), qos: qos, isRetained: true,
+                packetIdentifier: qos == .atMostOnce ? 0 : 2))
+    }
+
+    @Test(
+        arguments: [("a/b", 2001), ("a/b", 1990), ("other", 1)],
+        [(QoS.atMostOnce, ProtocolVersion.v5), (.atLeastOnce, .v5), (.exactlyOnce, .v5), (.atLeastOnce, .v311)])
+    func `a message beyond the retainer's limits is refused, and the old one stays`(
+        message: (topic: String, size: Int), sender: (qos: QoS, version: ProtocolVersion)
+    ) throws {
+        let broker = try EmbeddedBroker.make {
+            ($0.retainedPayloadLimit, $0.retainedByteLimit, $0.retainedLimit) = (2000, 2500, 1)
+        }
+        try broker.client("first").send(publish)
+        let live = try broker.client("live", filter: "#")
+        let publisher = EmbeddedClient(broker)
+        try publisher.connect("p", version: sender.version)
+        publisher.send(retain(message.topic, size: message.size, qos: sender.qos))
+        let answers = try publisher.received().map { packet -> ReasonCode? in
+            switch packet {
+            case .puback(let ack), .pubrec(let ack): ack.reason
+            default: nil
+            }
+        }
+        #expect(answers == (sender.qos == .atMostOnce || sender.version == .v311 ? [] : [.quotaExceeded]))
+        #expect(publisher.transport.isClosed == (sender.version == .v311))
+        #expect(try live.messages().filter { !$0.isRetained }.count == (sender.qos == .atMostOnce ? 1 : 0))
+        #expect(broker.metric("messages.retained.refused") == 1)
+        let late = try broker.client("late")
+        late.send(subscribe("#"))
+        #expect(try late.payloads() == ["on"])
+    }
+
+    @Test func `any message that a client may send can be retained, also in the last free place`() throws {
+        let broker = try EmbeddedBroker.make { ($0.maxPacketSize, $0.retainedLimit) = (4 << 20, 1) }
+        try broker.client("p").send(publish, retain("a/b", size: 2 << 20, qos: .atLeastOnce))
+        let late = try broker.client("late")
+        late.send(subscribe("#"))
+        #expect(try late.messages().map(\.payload.count) == [2 << 20])
     }
 
     @Test(arguments: ["a/b", "a/+"], [UInt32(0), 60])

@@ -181,18 +181,18 @@ package struct MQTTZone: Sendable {
             ).inMilliseconds
         retainedPayloadLimit =
             retainer.declare(
-                "max_payload_size", .byteSize, default: .megabytes(1), live: true,
-                doc: "Larger payloads are delivered but not retained, and delete the topic's retained message."
-            ).bytes
+                "max_payload_size", .byteSizeOrInfinity(), default: .infinity, live: true,
+                doc: "A retained message with a larger payload is refused; at QoS 0 it is only delivered."
+            ).bytes(or: .max)
         retainedLimit = retainer.declare(
             "max_retained_messages", .intOrInfinity(zeroMeansInfinity: true), default: .at(1_000_000),
             emqx: .other("retainer.backend.max_retained_messages"),
-            doc: "Messages on further topics are delivered but not retained; 0 is unlimited."
+            doc: "Retained messages on further topics are refused; 0 is unlimited."
         ).count(or: 0)
         let retainedByteLimit = retainer.declare(
             "max_retained_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.gigabytes(1)),
             emqx: .absent,
-            doc: "Maximum memory for all retained messages; further messages are delivered but not retained. "
+            doc: "Maximum memory for all retained messages; further ones are refused. "
                 + "The default is at most a quarter of the cgroup's memory limit."
         ).bytes(or: 0)
         self.retainedByteLimit = retainer.memoryBound("max_retained_bytes", retainedByteLimit, oneIn: 4)
