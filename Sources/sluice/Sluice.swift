@@ -3,7 +3,7 @@ import CCrypto
 import Control
 
 /// The version that `--version`, `$SYS` and the start-up line show.
-let sluiceVersion = "0.5.0"
+let sluiceVersion = "0.6.0"
 
 @main
 struct Sluice: AsyncParsableCommand {

@@ -61,7 +61,7 @@ simulation-coverage: planted-build ## list the branches of Sessions and Replicat
 	python3 scripts/planted-faults.py coverage $(PLANTED) $(PLANTED_SEEDS) $(KNOWN_FAILURES)
 
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
-PREVIOUS_COMMIT := bb204ed
+PREVIOUS_COMMIT := 17ae1057
 PREVIOUS_TREE := .build-$(PREVIOUS_COMMIT)
 PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/release/sluice
 
@@ -73,7 +73,7 @@ $(PREVIOUS_TREE)/.build/release/sluice:
 	$(ONE_TIME_BUILD) --package-path $(PREVIOUS_TREE) -debug-info-format none
 
 .PHONY: test-upgrade
-test-upgrade: build setup-all $(PREVIOUS_BIN) ## upgrade a cluster of release 0.4.0 node by node under load
+test-upgrade: build setup-all $(PREVIOUS_BIN) ## upgrade a cluster of release 0.5.0 node by node under load
 	PREVIOUS_BIN="$(abspath $(PREVIOUS_BIN))" timeout 1200 $(PYTEST) Tests/Integration/cluster/test_rolling_upgrade.py $(PYTEST_ARGS)
 
 # Rounds of each kind of fault that `make chaos` goes through.

@@ -49,7 +49,9 @@ final class RetainedPublisher {
     func retain(_ message: MessageView) -> StorageEffect {
         guard context.settings.retainerEnabled, !BirthRecord.isRecord(message.topic) else { return [] }
         // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT3-3.3.1-10] [MQTT3-3.3.1-11]
-        if message.payload.count == 0 { return delete(message.topic, qos: message.traits.qos, by: message.publisher?.writer) }
+        if message.payload.count == 0 {
+            return delete(message.topic, qos: message.traits.qos, by: message.publisher?.writer)
+        }
         guard message.payload.count <= context.settings.retainedPayloadLimit else {
             count(.payloadSize)
             return []

@@ -27,7 +27,8 @@ final class SpecialTopics: TopicCheck {
     private let recorder: (any DelayedRecording)?
 
     init(
-        delayed: DelayedStore, retained: RetainedPublisher, access: AccessControl?, rules: RuleStage, recorder: (any DelayedRecording)?,
+        delayed: DelayedStore, retained: RetainedPublisher, access: AccessControl?, rules: RuleStage,
+        recorder: (any DelayedRecording)?,
         context: ShardContext
     ) throws(RewriteError) {
         let rewrites = context.settings.topics.rewrites

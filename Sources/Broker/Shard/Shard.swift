@@ -92,7 +92,8 @@ final class Shard: @unchecked Sendable {
             store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
             context: context)
         topics = try SpecialTopics(
-            delayed: node.delayed, retained: retained, access: access, rules: rules, recorder: delayedRecorder, context: context)
+            delayed: node.delayed, retained: retained, access: access, rules: rules, recorder: delayedRecorder,
+            context: context)
         rules.republisher.topics = topics
         let streams = StreamAccess(service: { node.streams.withLock { $0 } }, mount: topics.resolve(filter:publisher:))
         drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
@@ -178,7 +179,8 @@ final class Shard: @unchecked Sendable {
             authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission,
             publishes: PublishHandler(
                 routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
-                retained: retained, rules: rules, authorizer: authorizer, flow: flow, inboundFlows: persistence?.inboundFlows,
+                retained: retained, rules: rules, authorizer: authorizer, flow: flow,
+                inboundFlows: persistence?.inboundFlows,
                 commits: commits, storage: storage, context: context),
             acknowledgements: AcknowledgementHandler(
                 delivery: delivery, rules: rules.events, recorder: persistence?.acknowledgements,

@@ -203,14 +203,14 @@ struct NodeConfigurationText {
 
     private var rest: String {
         """
-            # Create rules in the dashboard, or save rule files in this folder. A change is applied within a second\(plan.isCluster ? ", on all nodes" : "").
-            rules:
-              paths: [rules]
+        # Create rules in the dashboard, or save rule files in this folder. A change is applied within a second\(plan.isCluster ? ", on all nodes" : "").
+        rules:
+          paths: [rules]
 
-            # The metrics on the dashboard's port need an API key.
-            prometheus:
-              enable_basic_auth: true
-            """
+        # The metrics on the dashboard's port need an API key.
+        prometheus:
+          enable_basic_auth: true
+        """
     }
 
     private var identity: String {
