@@ -151,8 +151,11 @@ def test_listeners_are_summed_by_type_and_the_retainer_is_configured(node, clien
     assert (tcp["type"], tcp["ids"], tcp["status"]["current_connections"]) == ("tcp", ["tcp:default"], 1)
     settings = node.api.get("mqtt/retainer")
     assert node.api.put("mqtt/retainer", {**settings, "max_payload_size": "4B"})["max_payload_size"] == "4B"
-    for topic, payload in [("small", "1234"), ("large", "12345")]:
-        device.publish(topic, payload, qos=1, retain=True)
+    device.publish("small", "1234", qos=1, retain=True)
+    device.publish("large", "12345", retain=True)
+    device.ping()
+    large = {"topic": "small", "payload": "12345", "qos": 1, "retain": True}
+    assert "max_payload_size" in str(node.api.error("POST", "publish", large))
     assert [row["topic"] for row in node.api.get("mqtt/retainer/messages")["data"]] == ["small"]
     for body in ({"enable": False}, {"max_payload_size": "${env:HOME}"}, {"msg_expiry_interval": "soon"}):
         assert node.api.error("PUT", "mqtt/retainer", body)[0] == 400
