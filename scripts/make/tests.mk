@@ -26,6 +26,8 @@ override JSON_SCHEMA_SUITE := $(if $(JSON_SCHEMA_SUITE),$(if $(wildcard $(JSON_S
 export JSON_SCHEMA_SUITE
 # check-data and check-interface, which compare the binary with released versions:
 RELEASED ?=
+# Their checks that a deliberate break makes fail.
+EXEMPTIONS := Tests/released-exemptions.txt
 
 # The address of a broker to test instead of one that the target starts: make conformance HOST=10.0.0.5 PORT=1883 [WS_PORT=8083]
 HOST ?=
@@ -140,7 +142,8 @@ test-released:
 
 released-data released-interface: released-%:
 	@if [[ -n "$(RELEASED)" && -x "$(RELEASED)/check-$*" ]]; then \
-	    SLUICE="$(abspath $(BIN))" SLUICE_SOURCE="$(CURDIR)" timeout 1800 "$(RELEASED)/check-$*" $(RELEASED_ARGS) | sed 's/^/check-$*: /'; \
+	    SLUICE="$(abspath $(BIN))" SLUICE_SOURCE="$(CURDIR)" EXEMPT="$(abspath $(EXEMPTIONS))" \
+	        timeout 1800 "$(RELEASED)/check-$*" $(RELEASED_ARGS) | sed 's/^/check-$*: /'; \
 	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
 
 .PHONY: ci ci-source-checks

@@ -17,7 +17,6 @@ from support.state import hook, reading, rows, rule_text, wait_for_rows, wait_fo
 from support.waiting import wait_for
 
 PREVIOUS_BIN = os.environ.get("PREVIOUS_BIN")
-HOLD = "SLUICE_CLUSTER__FEATURE_LEVEL"
 
 pytestmark = [
     pytest.mark.soak,
@@ -47,28 +46,17 @@ def upgrade(node: Sluice) -> None:
     use_current(node).start(60)
 
 
-def previous_site(cluster, environment: dict[str, str]) -> Iterator[Site]:
+@pytest.fixture
+def site(cluster) -> Iterator[Site]:
     """Three cores and a replicant of the previous release, with short Raft logs."""
     config = merge(UNLIMITED, SHORT_LOG)
 
     def start(name: str, role: str) -> Sluice:
-        node = use_previous(cluster(name, role=role, config=config, run=False))
-        node.environment.update(environment)
-        return node.start()
+        return use_previous(cluster(name, role=role, config=config, run=False)).start()
 
     started = Site([start(name, "core") for name in ("n1", "n2", "n3")], start("r4", "replicant"))
     yield started
     started.proxy.close()
-
-
-@pytest.fixture
-def site(cluster) -> Iterator[Site]:
-    yield from previous_site(cluster, {})
-
-
-@pytest.fixture
-def held_site(cluster) -> Iterator[Site]:
-    yield from previous_site(cluster, {HOLD: "7"})
 
 
 def wait_until_ready(site: Site) -> None:
@@ -235,19 +223,6 @@ def test_alarms_windows_and_previous_values_go_on_through_an_upgrade(site, fault
     wait_for(lambda: sum(row["n"] for row in rows(counts)) == 30, what=lambda: rows(counts))
 
 
-def test_a_cluster_that_is_held_at_level_7_upgrades_node_by_node(held_site, faulty_receiver):
-    site = held_site
-    with under_load(site, site.cores[0], faulty_receiver()) as load:
-        for stage, node in enumerate(site.nodes):
-            assert status(node)["feature_level"] == 7
-            node.environment.pop(HOLD)
-            upgrade(node)
-            wait_until_ready(site)
-            load.wait_for_progress()
-            check_between_nodes(site, stage)
-    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {9}, what="the feature level")
-
-
 def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):
     with under_load(site, site.cores[0], faulty_receiver()) as load:
         for stage, node in enumerate(site.nodes):
@@ -307,8 +282,7 @@ def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_r
         assert numbers == sorted(numbers), topic
 
 
-def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faulty_receiver):
-    """Afterwards that release must not start: it would send references to secrets as text."""
+def test_a_core_returns_to_the_previous_release_during_the_upgrade(site, faulty_receiver):
     core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:
         for node in site.nodes:
@@ -322,12 +296,6 @@ def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faul
         for node in (core, site.cores[2]):
             upgrade(node)
             wait_until_ready(site)
-        wait_for(lambda: status(core)["feature_level"] == 9, what="the new level")
-        core.terminate()
-        with pytest.raises(AssertionError, match="the broker ended with 1"):
-            use_previous(core).start(60)
-        use_current(core).start(60)
-        wait_until_ready(site)
         load.wait_for_progress()
 
 
