@@ -11,11 +11,11 @@ struct APIConverter {
         "backlog", "num_acceptors", "max_connections", "send_timeout", "inet6", "ipv6_v6only",
     ]
     private static let policy = KeyPolicy(
-        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user", "hwmark_expire_time"]
+        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user", "hwmark_expire_time", "show_preview_version"]
             + socketKeys.map { "listeners.http.\($0)" },
         inertValues: [
             "cors": "false", "listeners.http.proxy_header": "false", "password_expired_time": "0",
-            "default_mfa": "none",
+            "default_mfa": "none", "password_login": "both",
             "unsuccessful_login_max_attempts": "5", "unsuccessful_login_lock_duration": "10m",
             "unsuccessful_login_interval": "5m",
         ],
@@ -42,8 +42,9 @@ struct APIConverter {
         if isPasswordWithheld { dashboard[ImportPin.key] = .text("default_password") }
         if !definesListener, defaults != .unknown {
             let hasCredentials = dashboard["default_password"] != nil || keyFile != nil || hasAccounts
-            let isOpen = (defaults == .open || hasCredentials) && !context.input.isHardened
-            addDefaultListener(BindAddress(host: isOpen ? "0.0.0.0" : "127.0.0.1", port: 18083), to: &dashboard, taken)
+            let isOpen = defaults == .open || hasCredentials
+            let address = BindAddress(host: isOpen ? context.input.defaultHost : "127.0.0.1", port: 18083)
+            addDefaultListener(address, to: &dashboard, taken)
         }
         if !dashboard.isBlank { dashboard["delete_built_in_data"] = .flag(true) }
         return .map(["dashboard": dashboard.unlessBlank, "api_key": keyFile?.setting])
@@ -106,7 +107,7 @@ struct APIConverter {
             guard var listener = dashboard["listeners"]?.take(kind), !listener.isBlank, listener.isEnabled else {
                 continue
             }
-            let bind = ListenerConverter.address(listener["bind"]?.text ?? "\(port)")
+            let bind = ListenerConverter.address(listener["bind"]?.text ?? "\(port)", portHost: draft.context.input.portHost)
             guard BindAddress(bind)?.port != 0 else { continue }
             listener["bind"] = .text(bind)
             listener["enable"] = nil

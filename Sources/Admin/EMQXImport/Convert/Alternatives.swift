@@ -19,6 +19,8 @@ enum Alternatives {
         "ssl_options.enable_crl_check": "Use ssl_options.crlfile.",
         "ssl_options.ciphers":
             "Sluice uses OpenSSL's default ciphers; to accept them, remove the key and import again.",
+        "ssl_options.managed_certs": "Name the bundle's files in ssl_options.certfile and keyfile, and import again.",
+        "ignore_backend_failures": "A source that fails denies the request.",
         "ssl.password": "Use a key without a password.",
         "max_conn_burst": rates, "messages_burst": rates, "bytes_burst": rates,
         "clientid_override": "Use mqtt.use_username_as_clientid or mqtt.peer_cert_as_clientid.",

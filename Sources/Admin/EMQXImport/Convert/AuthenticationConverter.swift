@@ -7,9 +7,11 @@ struct AuthenticationConverter {
     private let context: ImportContext
 
     private static let policy = KeyPolicy(
-        inert: DatabaseOptions.inertKeys,
+        inert: DatabaseOptions.inertKeys + HTTPOptions.inertKeys,
+        inertValues: ["max_fail_count": "5", "autogenerate_password": "false"],
         optional: HTTPOptions.optionalKeys + [
             "pool_size", "request_timeout", "query_timeout", "connect_timeout", "refresh_interval",
+            "autogenerate_password",
         ])
     /// EMQX reads this file unless its configuration names another.
     private static let defaultBootstrapFile = "${EMQX_ETC_DIR}/auth-built-in-db-bootstrap.csv"
@@ -22,6 +24,7 @@ struct AuthenticationConverter {
     /// Converts the node's list. While it is unknown, every client is rejected.
     func convertRoot(allowsAnonymous: Bool) -> [Setting] {
         let input = context.input
+        reportSettings()
         let list = context.source.take("authentication")
         let isEmpty = list?.elements.contains(where: \.isEnabled) != true
         // Variables such as `…AUTHENTICATION__1__SECRET` change single keys of entries that may have more.
@@ -71,6 +74,19 @@ struct AuthenticationConverter {
         entries[gap.index]["enable"] = nil
         if isTaken { entries[gap.index].merge(.map(["backend": .text("file"), "path": .text("/dev/null")])) }
         return entries
+    }
+
+    /// Reports EMQX 6's `authentication_settings`, none of which Sluice has.
+    private func reportSettings() {
+        guard var settings = context.source.take("authentication_settings"), !settings.isBlank else { return }
+        let draft = Draft("authentication_settings", settings, context)
+        if settings.take("ignore_backend_failures")?.isTrue == true {
+            draft.blockers.append(
+                "With ignore_backend_failures, EMQX asks the next authenticator while a service or database is down. "
+                    + "Sluice rejects the client, so put the authenticators that must work then first.")
+        }
+        _ = draft.convert(settings, by: FieldSet(draft.object, []), KeyPolicy(inert: ["node_cache"]))
+        if draft.blockers.isEmpty { draft.accept() } else { draft.reject() }
     }
 
     /// How an entry that fails differs from EMQX's, if others follow it.

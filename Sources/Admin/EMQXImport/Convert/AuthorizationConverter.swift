@@ -15,11 +15,15 @@ final class AuthorizationConverter {
     private var usesDefaultList = false
 
     private static let policy = KeyPolicy(
-        inert: DatabaseOptions.inertKeys, inertValues: ["compatibility_mode": "disabled"],
+        inert: DatabaseOptions.inertKeys + HTTPOptions.inertKeys, inertValues: ["compatibility_mode": "disabled"],
         optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "query_timeout", "connect_timeout"])
 
     private static let rootPolicy = KeyPolicy(
-        inert: ["builtin_record_count_refresh_interval"], inertValues: ["include_mountpoint": "false"], optional: ["*"])
+        inertValues: [
+            "include_mountpoint": "false", "ignore_backend_failures": "per_security_profile",
+            "ignore_rule_render_failures": "per_security_profile", "topic_template_allow.plus": "false",
+            "topic_template_allow.hash": "false", "topic_template_allow.slash": "false",
+        ], optional: ["*"])
 
     private static let defaultName = "default acl.conf"
     private static let officialPaths = [
@@ -50,6 +54,8 @@ final class AuthorizationConverter {
         let draft = Draft("authorization", given, context)
         let sources = settings.take("sources")
         noMatch = settings["no_match"]?.text
+        // With this value, a source that fails denies the request, as in Sluice.
+        if settings["ignore_backend_failures"]?.text == "false" { settings["ignore_backend_failures"] = nil }
         // With this key, EMQX checks other topics than Sluice does.
         let gap = settings["include_mountpoint"]?.isTrue == true ? "authorization.include_mountpoint" : unknownSources()
         let chain = convert(sources: sources?.elements ?? [.map(["type": .text("file")])], after: gap)

@@ -46,6 +46,9 @@ struct ClusterConverter {
             if node.take("data_dir") != nil {
                 draft.changes.append("Sluice stores its data in data/ beside sluice.yaml, not in EMQX's data_dir.")
             }
+            if node.take("default_listener_address") != nil, let host = context.input.portHost {
+                draft.changes.append("For default_listener_address, each bind without an address has \(host).")
+            }
             if isClustered {
                 if (try? MeshCookie(node["cookie"]?.text ?? "")) == nil {
                     node["cookie"] = .text(SecureRandom.bytes(count: 32).hexadecimal)

@@ -4,7 +4,7 @@ import EMQXSyntax
 /// The connection keys that a database's connectors, authenticators and authorization sources share.
 enum DatabaseOptions {
     /// They tune EMQX's clients, and only some versions have them.
-    static let inertKeys = ["auto_reconnect", "disable_prepared_statements", "prepare_statement", "max_inactive"]
+    static let inertKeys = ["auto_reconnect", "disable_prepared_statements", "prepare_statement"]
 
     /// Whether an authenticator or an authorization source with these keys asks a database.
     static func isDatabase(entry fields: FieldSet) -> Bool { fields.field(named: "server") != nil }

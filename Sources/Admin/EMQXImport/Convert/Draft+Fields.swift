@@ -4,23 +4,6 @@ import EMQXSyntax
 import NodeConfig
 import TLS
 
-/// What becomes of keys that Sluice lacks or cannot read. A key that neither list names blocks its object, so an unknown
-/// restriction is never dropped. A name also covers the keys below it, and `*` covers all.
-struct KeyPolicy {
-    /// They change nothing in Sluice.
-    var inert: [String] = []
-    /// They change nothing with these values, which are EMQX's defaults.
-    var inertValues: [String: String] = [:]
-    /// They are left out and reported, and the object is imported without them.
-    var optional: [String] = []
-
-    static let lenient = KeyPolicy(optional: ["*"])
-
-    fileprivate static func names(_ list: [String], _ path: String) -> Bool {
-        list.contains { $0 == "*" || $0 == path || path.hasPrefix($0 + ".") }
-    }
-}
-
 extension Draft {
     /// The keys that Sluice declares, without those at their defaults, and with secrets and certificates moved to files.
     func convert(_ source: Setting, by fields: FieldSet, _ policy: KeyPolicy, below prefix: String = "") -> Setting {
@@ -90,11 +73,9 @@ extension Draft {
     private func refuse(_ value: Setting, at path: String, _ reason: String, _ policy: KeyPolicy) -> Setting? {
         if value.isBlank { return nil }
         let advice = Alternatives.forKey(path).map { " \($0)" } ?? ""
-        if KeyPolicy.names(policy.inert, path) || policy.inertValues[path] == value.text
-            || !value.isEnabled || value.kind == .map && !value.entries.contains(where: \.value.isEnabled)
-        {
+        if policy.hasNoEffect(value, at: path) {
             keysWithoutEffect.append(path)
-        } else if KeyPolicy.names(policy.optional, path) {
+        } else if policy.isOptional(path) {
             omit(path, reason + advice, at: value.place)
         } else {
             blockers.append(reason + advice)

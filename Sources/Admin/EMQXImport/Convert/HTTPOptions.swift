@@ -11,6 +11,9 @@ enum HTTPOptions {
         "connection": "keep-alive", "keep-alive": "timeout=",
     ]
 
+    /// It limits only a host with placeholders, which Sluice refuses.
+    static let inertKeys = ["allowed_hosts"]
+
     /// Client TLS options without which the server is still verified.
     static let optionalKeys = ["ciphers", "depth", "partial_chain", "server_name_indication", "versions"].map {
         "ssl.\($0)"

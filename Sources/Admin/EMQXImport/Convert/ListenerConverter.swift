@@ -30,28 +30,33 @@ struct ListenerConverter {
 
     private static let defaultPorts = ["tcp": 1883, "ssl": 8883, "ws": 8083, "wss": 8084]
 
-    private static let policy = KeyPolicy(
-        inert: [
-            "parse_unit", "websocket.deflate_opts", "ssl_options.client_renegotiation", "ssl_options.user_lookup_fun",
-            "tcp_options.reuseaddr", "tcp_options.nolinger", "ssl_options.middlebox_comp_mode",
-        ],
-        inertValues: [
-            "max_conn_burst": "0", "messages_burst": "0", "bytes_burst": "0", "ssl_options.cacerts": "false",
-            "ssl_options.session_tickets": "disabled",
-        ],
-        optional: [
-            "tcp_options", "acceptors", "max_conn_burst", "messages_burst", "bytes_burst",
-            "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback", "websocket.validate_utf8",
-            "websocket.proxy_address_header", "websocket.proxy_port_header", "ssl_options.ocsp", "ssl_options.dhfile",
-            "ssl_options.reuse_sessions", "ssl_options.session_tickets",
-        ])
+    /// Sluice lacks these limits, and EMQX's default for each is no limit.
+    private static let missingRates = ["delivery_messages", "delivery_bytes", "subscribes"].map { $0 + "_rate" }
+    private static let bursts = ["max_conn", "messages", "bytes", "delivery_messages", "delivery_bytes", "subscribes"]
+        .map { $0 + "_burst" }
+
+    private static let policy: KeyPolicy = {
+        var policy = KeyPolicy(
+            inertValues: ["ssl_options.cacerts": "false", "ssl_options.session_tickets": "disabled"],
+            optional: [
+                "tcp_options", "acceptors", "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback",
+                "websocket.validate_utf8", "websocket.proxy_address_header", "websocket.proxy_port_header",
+                "websocket.proxy_address_allow", "ssl_options.ocsp", "ssl_options.dhfile", "ssl_options.session_tickets",
+            ])
+        policy.optional += missingRates + bursts
+        for key in missingRates { policy.inertValues[key] = "infinity" }
+        for key in bursts { policy.inertValues[key] = "0" }
+        return policy
+    }()
 
     /// A port alone means IPv4 in EMQX, and would add IPv6 in Sluice. EMQX needs no brackets around an IPv6 address.
-    static func address(_ bind: String) -> String {
+    ///
+    /// - Parameter portHost: see ``EMQXInput/portHost``.
+    static func address(_ bind: String, portHost: String? = nil) -> String {
         let text = bind.filter { $0 != " " }
         guard let match = text.wholeMatch(of: /(?:(.*):)?([0-9]+)/) else { return bind }
-        guard let host = match.1, !host.isEmpty else { return "0.0.0.0:\(match.2)" }
-        return host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(match.2)" : text
+        let host = match.1.flatMap { $0.isEmpty ? nil : String($0) } ?? portHost ?? "0.0.0.0"
+        return host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(match.2)" : "\(host):\(match.2)"
     }
 
     func convert() -> Setting? {
@@ -78,11 +83,11 @@ struct ListenerConverter {
         for (kind, named) in result.entries {
             for (name, listener) in named.entries where listener.isEnabled && !Self.requiresCertificate(listener) {
                 guard let bind = listener["bind"]?.text else { continue }
-                let written = source?[kind]?[name]?["bind"].map { Self.address($0.text) }
+                let written = source?[kind]?[name]?["bind"].map { Self.address($0.text, portHost: context.input.portHost) }
                 if listener["allow_anonymous"]?.isTrue == true {
                     open.append(bind)
                 } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown,
-                    !context.input.isHardened
+                    context.input.defaultHost != "127.0.0.1"
                 {
                     local.append(bind)
                 }
@@ -103,7 +108,7 @@ struct ListenerConverter {
             && listener.at("ssl_options.fail_if_no_peer_cert")?.isTrue == true
     }
 
-    private var defaultHost: String { defaults == .open && !context.input.isHardened ? "0.0.0.0" : "127.0.0.1" }
+    private var defaultHost: String { defaults == .open ? context.input.defaultHost : "127.0.0.1" }
 
     /// The listener `default` of a kind, which the input does not define.
     private func defaultListener(_ kind: String, _ bound: inout BoundAddresses) -> Setting? {
@@ -141,7 +146,8 @@ struct ListenerConverter {
             return nil
         }
         var source = listener
-        var bind = Self.address(source["bind"]?.text ?? (context.input.isHardened ? "127.0.0.1:\(port)" : "\(port)"))
+        var bind = Self.address(
+            source["bind"]?.text ?? "\(context.input.defaultHost):\(port)", portHost: context.input.portHost)
         var address = BindAddress(bind)
         var disabled = Setting.map(["enable": .flag(false), "bind": address.map { _ in .text(bind) }])
         // A variable must not open it without its options.
@@ -235,16 +241,31 @@ struct ListenerConverter {
             let names = origins.elements.flatMap { $0.text.split { $0 == "," || $0 == " " } }
             source["websocket"]?["check_origins"] = .list(names.map { .text(String($0)) })
         }
+        if source.kind == .map, kind == "ws" || kind == "wss", source["proxy_protocol"]?.isTrue != true {
+            prepareForwardedAddresses(&source, draft)
+        }
         guard source.kind == .map, kind == "ssl" || kind == "wss" else { return }
         var tls = source["ssl_options"] ?? .map()
         if tls.kind == .map { prepareTLS(&tls, draft) }
         source["ssl_options"] = tls
     }
 
+    /// From EMQX 6.3 on, a listener reads a proxy's header only if the header is named, and may limit who sends it.
+    private func prepareForwardedAddresses(_ source: inout Setting, _ draft: Draft) {
+        let proxies = source["websocket"]?.take("proxy_address_allow")?.elements
+        if source.at("websocket.proxy_address_header")?.isBlank ?? (context.input.version.isAtLeast(6, 3) == true) {
+            source["proxy_trusted_addresses"] = .list([])
+        } else if let proxies, !proxies.contains(where: { $0.text.hasSuffix("/0") }) {
+            source["proxy_trusted_addresses"] = .list(proxies)
+            draft.changes.append("websocket.proxy_address_allow is proxy_trusted_addresses.")
+        }
+    }
+
     private func prepareTLS(_ tls: inout Setting, _ draft: Draft) {
         for (key, name) in [("certfile", "cert"), ("keyfile", "key")] where tls[key] == nil {
             tls[key] = .text("${EMQX_ETC_DIR}/certs/\(name).pem")
         }
+        if tls["signature_algs"]?.elements.map(\.text) == ["default"] { tls["signature_algs"] = nil }
         if tls["ocsp"]?["enable_ocsp_stapling"]?.isTrue != true { tls["ocsp"] = nil }
         if let versions = tls["versions"]?.elements {
             let current = versions.filter { !["tlsv1", "tlsv1.1"].contains($0.text) }

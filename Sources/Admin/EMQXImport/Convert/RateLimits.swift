@@ -49,6 +49,10 @@ struct RateLimits {
             Self.lower(&rates[key], to: rate)
             isLimited = true
         }
+        for name in ["delivery_messages", "delivery_bytes", "subscribes"] {
+            guard let rate = limiter[name + "_rate"], rate.text != "infinity" else { continue }
+            draft.omit("\(prefix)\(name)_rate", "Sluice has no such limit.", at: rate.place)
+        }
         return isLimited
     }
 

@@ -10,16 +10,24 @@ struct SectionConverter {
 
     private static let mqttPolicy = KeyPolicy(
         inert: ["allow_anonymous", "session", "keepalive_check_interval"],
-        inertValues: ["shared_subscription_initial_sticky_pick": "random", "namespace_as_mountpoint": "false"],
+        inertValues: ["shared_subscription_initial_sticky_pick": "random", "namespace_as_mountpoint": "false",
+            "max_connect_packet_size": "1MB", "max_connect_user_properties": "100",
+            "max_session_expiry_interval": "infinity", "subscription_message_filter": "disable",
+        ],
         optional: ["*"])
     private static let retainerPolicy = KeyPolicy(
         inert: ["backend", "flow_control", "msg_clear_interval", "msg_clear_limit"],
         inertValues: [
             "delivery_rate": "1000/s", "max_publish_rate": "1000/s", "msg_expiry_interval_override": "disabled",
+            "allow_never_expire": "true",
         ], optional: ["*"])
+    /// Sluice has no namespaces, and rules of EMQX's namespaces are not imported.
+    private static let ruleEnginePolicy = KeyPolicy(inert: ["limit_selects_in_namespace"], optional: ["*"])
+    private static let flappingPolicy = KeyPolicy(
+        inertValues: ["by_username": "none", "by_peerhost": "none"], optional: ["*"])
     /// The collectors measure Erlang. The other keys concern only the push gateway.
     private static let prometheusPolicy = KeyPolicy(
-        inert: ["collectors", "latency_buckets", "interval", "headers", "job_name", "push_gateway_server"]
+        inert: ["collectors", "latency_buckets", "interval", "headers", "job_name", "push_gateway_server", "namespaced_metrics_limiter"]
             + ["vm_dist", "mnesia", "vm_statistics", "vm_system_info", "vm_memory", "vm_msacc"].map {
                 $0 + "_collector"
             },
@@ -65,9 +73,9 @@ struct SectionConverter {
                     retainer["max_retained_messages"] = limit
                 }
             }.value
-        for name in ["delayed", "sys_topics", "alarm", "flapping_detect", "rule_engine"] {
-            result[name] = section(name, .lenient).value
-        }
+        for name in ["delayed", "sys_topics", "alarm"] { result[name] = section(name, .lenient).value }
+        result["flapping_detect"] = flapping()
+        result["rule_engine"] = section("rule_engine", Self.ruleEnginePolicy).value
         result["prometheus"] = section("prometheus", Self.prometheusPolicy, prepare: Self.preparePrometheus).value
         result["rewrite"] = list(context.source.take("rewrite"), "rewrite", check: Self.checkRewrite)
         let topics = list(context.source["auto_subscribe"]?.take("topics"), "auto_subscribe.topics") { _, _ in }
@@ -93,6 +101,16 @@ struct SectionConverter {
         }
         draft.accept()
         return (value.keys.isEmpty ? nil : value, true)
+    }
+
+    /// From EMQX 6.3 on, `by_clientid` has the keys that Sluice has, or is `none`. It overrides the older keys.
+    private func flapping() -> Setting? {
+        if var flapping = context.source["flapping_detect"], let limits = flapping.take("by_clientid") {
+            for key in ["window_time", "max_count", "ban_time"] { flapping[key] = limits[key] }
+            flapping["enable"] = .flag(limits.kind == .map)
+            context.source["flapping_detect"] = flapping
+        }
+        return section("flapping_detect", Self.flappingPolicy).value
     }
 
     /// EMQX has a list, and Sluice a name for each topic.

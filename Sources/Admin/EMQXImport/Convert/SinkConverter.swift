@@ -16,7 +16,14 @@ final class SinkConverter {
         inert: DatabaseOptions.inertKeys + [
             "resource_opts", "retry_interval", "max_retries", "request_timeout", "pool_type", "direction",
         ],
-        optional: HTTPOptions.optionalKeys + ["description", "tags", "pool_size", "connect_timeout", "rotation"])
+        inertValues: [
+            "parameters.max_batch_age": "infinity", "parameters.max_retries": "infinity",
+            "parameters.retain_as_published": "true",
+        ],
+        optional: HTTPOptions.optionalKeys + [
+            "description", "tags", "pool_size", "connect_timeout", "rotation", "parameters.max_batch_age",
+            "parameters.max_retries",
+        ])
 
     init(_ context: ImportContext) { self.context = context }
 

@@ -25,6 +25,19 @@ struct EMQXInput {
     /// Whether EMQX needs an authenticator, and opens its default listeners only on loopback. [EMQX emqx_security_profile]
     var isHardened: Bool { securityProfile == "hardened" }
 
+    /// The host of a `bind` that has only a port, if EMQX 6.3 or later chooses one. A host name counts as loopback,
+    /// since it is not resolved here. EMQX's image sets `all`. [EMQX node.default_listener_address]
+    var portHost: String? {
+        guard let host = configuration.at("node.default_listener_address")?.unlessBlank?.text else {
+            return isHardened && ports == nil && version.isAtLeast(6, 3) != false ? "127.0.0.1" : nil
+        }
+        if host == "all" { return "0.0.0.0" }
+        return host.wholeMatch(of: /[0-9.]+|[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*/) == nil ? "127.0.0.1" : host
+    }
+
+    /// The host of a listener without a `bind`.
+    var defaultHost: String { portHost ?? (isHardened ? "127.0.0.1" : "0.0.0.0") }
+
     init(_ inputs: [InputFile], options: ImportOptions, environment host: Environment, report: ReportBuilder) throws {
         unread = UnreadParts(areEmpty: options.isComplete)
         let composeFiles = inputs.filter(ComposeProject.isOne)
