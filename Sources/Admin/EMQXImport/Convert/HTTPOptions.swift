@@ -19,9 +19,14 @@ enum HTTPOptions {
         "ssl.\($0)"
     }
 
+    /// Removes default headers. Of names that differ only in case, the last one stays.
+    ///
     /// - Parameter inherited: the connector's headers, which a default header of the action overrides.
     static func headers(_ headers: Setting?, over inherited: Setting? = nil) -> Setting? {
-        guard var headers, headers.kind == .map else { return headers }
+        guard let written = headers, written.kind == .map else { return headers }
+        let last = Dictionary(written.keys.map { ($0.lowercased(), $0) }) { $1 }
+        var headers = Setting(.map, at: written.place)
+        for (key, value) in written.entries where last[key.lowercased()] == key { headers[key] = value }
         let overridden = inherited?.keys.map { $0.lowercased() } ?? []
         for (key, value) in headers.entries where !overridden.contains(key.lowercased()) {
             guard let usual = defaultHeaders[key.lowercased()] else { continue }

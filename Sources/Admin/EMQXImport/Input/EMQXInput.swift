@@ -79,8 +79,7 @@ struct EMQXInput {
         configuration = try read(layers.filter { !Self.overridesVariables($0) }, budget, environment, report)
         let overrides = try read(layers.filter(Self.overridesVariables), budget, environment, report)
         for setting in settings + [overrides] {
-            Self.reportOverrides(of: configuration, by: setting, path: [], report)
-            configuration.merge(setting)
+            configuration.merge(Self.overriding(configuration, by: setting, path: [], report))
             overridingSettings.merge(setting)
         }
         let dataFolder = configuration.at("node.data_dir")?.text ?? "data"
@@ -120,15 +119,13 @@ struct EMQXInput {
                 if RESTDocument.isOne(document) {
                     rest.add(document, file: file)
                 } else {
-                    Self.reportOverrides(of: merged, by: document, path: [], report)
-                    merged.merge(document)
+                    merged.merge(Self.overriding(merged, by: document, path: [], report))
                     if Self.rank(file) > 0 { overridingSettings.merge(document) }
                     hasConfigurationFile = true
                 }
             }
         }
-        Self.reportOverrides(of: merged, by: rest.configuration, path: [], report)
-        merged.merge(rest.configuration)
+        merged.merge(Self.overriding(merged, by: rest.configuration, path: [], report))
         overridingSettings.merge(rest.configuration)
         return try Substitutions(root: merged, variables: environment.variables) {
             report.add($0, .changed, $1, at: $2)
@@ -155,14 +152,25 @@ struct EMQXInput {
         return archive.configuration
     }
 
-    private static func reportOverrides(of old: Setting, by new: Setting, path: [String], _ report: ReportBuilder) {
-        if new.kind == .map {
-            guard old.kind == .map else { return }
-            for (key, value) in new.entries {
-                if let earlier = old[key] { reportOverrides(of: earlier, by: value, path: path + [key], report) }
+    /// Reports the values that a later layer replaces.
+    /// - Returns: that layer, with its header names spelled as in the earlier one, so that the two merge.
+    private static func overriding(_ old: Setting, by new: Setting, path: [String], _ report: ReportBuilder) -> Setting {
+        guard new.kind == .map else {
+            if let winner = new.place, !old.isBlank, new.text != Setting.mask, old.node.json != new.node.json {
+                report.add(path.joined(separator: "."), .changed, "Overridden by \(winner).", at: old.place)
             }
-        } else if let winner = new.place, !old.isBlank, new.text != Setting.mask, old.node.json != new.node.json {
-            report.add(path.joined(separator: "."), .changed, "Overridden by \(winner).", at: old.place)
+            return new
         }
+        let headers = path.last == "headers" ? old.keys : []
+        let spellings = Dictionary(headers.map { ($0.lowercased(), $0) }) { $1 }
+        // Variables address the items of a list, and a single authenticator, by number.
+        let items = old["mechanism"] == nil ? old.items : [old]
+        var result = Setting(.map, at: new.place)
+        for (written, value) in new.entries {
+            let key = spellings[written.lowercased()] ?? written
+            let item = Int(key).flatMap { $0 >= 1 && $0 <= items.count && !old.isUnresolved ? items[$0 - 1] : nil }
+            result[key] = (old[key] ?? item).map { overriding($0, by: value, path: path + [key], report) } ?? value
+        }
+        return result
     }
 }

@@ -11,13 +11,16 @@ struct HTTPHeaderTemplate: Sendable {
     /// These headers select the server or frame the request, so no client may influence them.
     private static let reserved = ["host", "content-length", "content-type", "transfer-encoding"]
 
-    /// Adds `Accept: application/json` unless that header is configured.
+    /// Adds `Accept: application/json` unless that header is configured. Of names that differ only in case, the last
+    /// one is sent.
     init(_ configured: [(name: String, value: String)], allowed: Set<AccessTemplate.Placeholder>)
         throws(AccessRuleError)
     {
-        let hasAccept = configured.contains { $0.name.lowercased() == "accept" }
+        var names: Set<String> = []
+        var unique = Array(configured.reversed().filter { names.insert($0.name.lowercased()).inserted }.reversed())
+        if !names.contains("accept") { unique.append((name: "Accept", value: "application/json")) }
         var headers: [(name: AccessTemplate, value: AccessTemplate)] = []
-        for (name, value) in configured + (hasAccept ? [] : [("Accept", "application/json")]) {
+        for (name, value) in unique {
             let allowed = Self.reserved.contains(name.lowercased()) ? [] : allowed
             do throws(AccessRuleError) { headers.append(try Self.header(name, value, allowed)) } catch {
                 throw AccessRuleError("the header \(name): \(error)")
