@@ -29,6 +29,7 @@ package struct EMQXConversion {
             )
         }
         input.unread.report(to: builder)
+        ListenerConverter.reportClosed(context)
         guard context.usesInput || input.ports != nil else {
             let reason = builder.report.items.first { $0.status.isLeftOut }
                 .map { "; \($0.object): \($0.notes.joined(separator: " "))" }

@@ -10,10 +10,11 @@ struct Import: ParsableCommand {
 
     struct EMQX: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "emqx", abstract: "Convert an EMQX 5 configuration to sluice.yaml and rule files.",
+            commandName: "emqx", abstract: "Convert an EMQX 5 or 6 configuration to sluice.yaml and rule files.",
             discussion: "The report names every object as imported, changed, left out or unknown. Access control that "
                 + "cannot be read or converted denies access.\n\n"
-                + "Exit codes: 0 written; 1 bad input, a file exists, or --strict and something was left out or is unknown; 2 usage."
+                + "Exit codes: 0 written; 1 bad input, a file exists, or --strict and something was left out or is unknown; 2 usage; "
+                + "3 written, but without an MQTT listener."
         )
 
         @Argument(
@@ -72,12 +73,25 @@ struct Import: ParsableCommand {
                 throw ExitCode(1)
             }
             let others = try folder.write(result.files, overwrites: force)
-            if json { return print(Self.json(result.report, written: result.files.map(\.path), others: others)) }
+            if json {
+                print(Self.json(result.report, written: result.files.map(\.path), others: others))
+            } else {
+                printSummary(result, others: others)
+            }
+            if !result.report.hasListener { throw ExitCode(3) }
+        }
+
+        private func printSummary(_ result: EMQXConversion, others: [String]) {
             print(result.report.text)
             for path in others { print("\(path) is not from this import, and its rules run too.") }
             let count = result.files.count
             let config = "\(out)\(out.hasSuffix("/") ? "" : "/")sluice.yaml"
-            print("Wrote \(count) file\(count == 1 ? "" : "s"). Next: sluice start --config \(config)")
+            let wrote = "Wrote \(count) file\(count == 1 ? "" : "s")"
+            guard result.report.hasListener else {
+                return print(
+                    "\(wrote), without an MQTT listener. Fix that in the input, and import again with --force.")
+            }
+            print("\(wrote). Next: sluice start --config \(config)")
             print("For a service or a cluster: sluice init --import \(out)")
         }
 

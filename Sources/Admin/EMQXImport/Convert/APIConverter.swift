@@ -11,7 +11,10 @@ struct APIConverter {
         "backlog", "num_acceptors", "max_connections", "send_timeout", "inet6", "ipv6_v6only",
     ]
     private static let policy = KeyPolicy(
-        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user", "hwmark_expire_time", "show_preview_version"]
+        inert: [
+            "swagger_support", "i18n_lang", "sample_interval", "default_user", "hwmark_expire_time",
+            "show_preview_version",
+        ]
             + socketKeys.map { "listeners.http.\($0)" },
         inertValues: [
             "cors": "false", "listeners.http.proxy_header": "false", "password_expired_time": "0",
@@ -107,7 +110,8 @@ struct APIConverter {
             guard var listener = dashboard["listeners"]?.take(kind), !listener.isBlank, listener.isEnabled else {
                 continue
             }
-            let bind = ListenerConverter.address(listener["bind"]?.text ?? "\(port)", portHost: draft.context.input.portHost)
+            let bind = ListenerConverter.address(
+                listener["bind"]?.text ?? "\(port)", portHost: draft.context.input.portHost)
             guard BindAddress(bind)?.port != 0 else { continue }
             listener["bind"] = .text(bind)
             listener["enable"] = nil

@@ -58,6 +58,7 @@ struct ConfigurationConverter {
                 .unwritableOutput, "the converted configuration does not load: \(problem.message)",
                 hint: "remove that setting from the input", file: "sluice.yaml")
         }
+        context.report.report.hasListener = loaded.configuration?.listeners.isEmpty == false
         let warnings = loaded.configuration?.identityWarnings(in: context.environment(adding: [])) ?? []
         context.report.report.warnings += warnings.prefix(Self.maxWarnings).map { "warning: \($0)" }
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)

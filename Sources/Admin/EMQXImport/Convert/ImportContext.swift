@@ -26,6 +26,8 @@ final class ImportContext {
     var builtInUsers: BuiltInUsers?
     /// The names of the bridges in the output, by EMQX's `type:name`.
     var bridgeNames: [String: String] = [:]
+    /// The listeners that EMQX opens and that are left out.
+    var closedListeners: [String] = []
     /// The validations that refuse messages in EMQX and are left out.
     var missingValidations: [String] = []
     /// By the path of a converted access list, its `acl.conf` if that means the same.

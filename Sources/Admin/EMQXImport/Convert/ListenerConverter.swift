@@ -41,7 +41,8 @@ struct ListenerConverter {
             optional: [
                 "tcp_options", "acceptors", "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback",
                 "websocket.validate_utf8", "websocket.proxy_address_header", "websocket.proxy_port_header",
-                "websocket.proxy_address_allow", "ssl_options.ocsp", "ssl_options.dhfile", "ssl_options.session_tickets",
+                "websocket.proxy_address_allow", "ssl_options.ocsp", "ssl_options.dhfile",
+                "ssl_options.session_tickets",
             ])
         policy.optional += missingRates + bursts
         for key in missingRates { policy.inertValues[key] = "infinity" }
@@ -78,12 +79,26 @@ struct ListenerConverter {
         return result.unlessBlank
     }
 
+    /// Begins the report with the listeners that are left out, and says if none remains.
+    static func reportClosed(_ context: ImportContext) {
+        var sentences = context.report.report.hasListener ? [] : ["The output has no MQTT listener."]
+        if !context.closedListeners.isEmpty {
+            let names = context.closedListeners.joined(separator: ", ")
+            sentences.append("These listeners are left out: \(names). Fix the causes below, and import again.")
+        } else if !sentences.isEmpty {
+            sentences.append("Enable one in the input, or provide its certificate, and import again.")
+        }
+        if !sentences.isEmpty { context.report.report.notices.insert(sentences.joined(separator: " "), at: 0) }
+    }
+
     private func reportAnonymous(_ result: Setting, source: Setting?) {
         var (open, local): ([String], [String]) = ([], [])
         for (kind, named) in result.entries {
             for (name, listener) in named.entries where listener.isEnabled && !Self.requiresCertificate(listener) {
                 guard let bind = listener["bind"]?.text else { continue }
-                let written = source?[kind]?[name]?["bind"].map { Self.address($0.text, portHost: context.input.portHost) }
+                let written = source?[kind]?[name]?["bind"].map {
+                    Self.address($0.text, portHost: context.input.portHost)
+                }
                 if listener["allow_anonymous"]?.isTrue == true {
                     open.append(bind)
                 } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown,
@@ -143,6 +158,7 @@ struct ListenerConverter {
             }
             draft.blockers.append("Sluice has no \(kind) listeners. Use tcp, ssl, ws or wss.")
             draft.reject()
+            context.closedListeners.append(draft.object)
             return nil
         }
         var source = listener
@@ -202,6 +218,7 @@ struct ListenerConverter {
         guard draft.blockers.isEmpty, let address else {
             draft.reject("It is written with enable: false and without its options.")
             context.usesInput = true
+            context.closedListeners.append(draft.object)
             return disabled
         }
         bound.all.append(address)

@@ -10,7 +10,8 @@ struct SectionConverter {
 
     private static let mqttPolicy = KeyPolicy(
         inert: ["allow_anonymous", "session", "keepalive_check_interval"],
-        inertValues: ["shared_subscription_initial_sticky_pick": "random", "namespace_as_mountpoint": "false",
+        inertValues: [
+            "shared_subscription_initial_sticky_pick": "random", "namespace_as_mountpoint": "false",
             "max_connect_packet_size": "1MB", "max_connect_user_properties": "100",
             "max_session_expiry_interval": "infinity", "subscription_message_filter": "disable",
         ],
@@ -27,7 +28,10 @@ struct SectionConverter {
         inertValues: ["by_username": "none", "by_peerhost": "none"], optional: ["*"])
     /// The collectors measure Erlang. The other keys concern only the push gateway.
     private static let prometheusPolicy = KeyPolicy(
-        inert: ["collectors", "latency_buckets", "interval", "headers", "job_name", "push_gateway_server", "namespaced_metrics_limiter"]
+        inert: [
+            "collectors", "latency_buckets", "interval", "headers", "job_name", "push_gateway_server",
+            "namespaced_metrics_limiter",
+        ]
             + ["vm_dist", "mnesia", "vm_statistics", "vm_system_info", "vm_memory", "vm_msacc"].map {
                 $0 + "_collector"
             },

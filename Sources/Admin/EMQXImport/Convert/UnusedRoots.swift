@@ -27,7 +27,8 @@ enum UnusedRoots {
                 let isAccess = ["auth", "acl", "allow_anonymous"].contains { name.lowercased().hasPrefix($0) }
                 let note = isAccess ? " Only authentication and authorization control access." : ""
                 context.report.add(
-                    name, .changed, "EMQX 5.0 to 6.3 have no such key, so the import ignores it.\(note)", at: value.place)
+                    name, .changed, "EMQX 5.0 to 6.3 have no such key, so the import ignores it.\(note)",
+                    at: value.place)
             }
         }
     }
@@ -54,7 +55,7 @@ enum UnusedRoots {
         case "exhook": value["servers"]?.elements.contains(where: \.isEnabled) != true
         case "plugins": value["states"]?.elements.contains(where: \.isEnabled) != true
         case "broker": value.keys.allSatisfy(brokerTuning.contains)
-        case "multi_tenancy": 
+        case "multi_tenancy":
             !value.containsText { !["", "infinity", "false", "global", "undefined", "null", "none"].contains($0) }
         case "banned": value["bootstrap_file"]?.isBlank != false
         case "opentelemetry": !value.containsText { $0 == "true" }

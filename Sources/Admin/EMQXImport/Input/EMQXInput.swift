@@ -154,7 +154,8 @@ struct EMQXInput {
 
     /// Reports the values that a later layer replaces.
     /// - Returns: that layer, with its header names spelled as in the earlier one, so that the two merge.
-    private static func overriding(_ old: Setting, by new: Setting, path: [String], _ report: ReportBuilder) -> Setting {
+    private static func overriding(_ old: Setting, by new: Setting, path: [String], _ report: ReportBuilder) -> Setting
+    {
         guard new.kind == .map else {
             if let winner = new.place, !old.isBlank, new.text != Setting.mask, old.node.json != new.node.json {
                 report.add(path.joined(separator: "."), .changed, "Overridden by \(winner).", at: old.place)

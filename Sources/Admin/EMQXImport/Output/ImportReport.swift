@@ -24,6 +24,8 @@ package struct ImportReport {
     package fileprivate(set) var items: [Item] = []
     /// What has to be read first.
     package internal(set) var notices: [String] = []
+    /// Whether clients can connect to a node that runs the output.
+    package internal(set) var hasListener = true
     /// What `sluice rules check` and `sluice config show` warn about in the output.
     package internal(set) var warnings: [String] = []
 

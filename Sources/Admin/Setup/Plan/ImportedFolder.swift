@@ -46,6 +46,9 @@ struct ImportedFolder {
         guard let configuration = loaded.configuration else {
             throw SetupError("\(path)/\(loaded.problems.first { $0.severity == .error }?.headline ?? "")")
         }
+        guard !configuration.listeners.isEmpty else {
+            throw SetupError("\(path) has no MQTT listener. Fix the cause that the import reports, and import again.")
+        }
         let addresses =
             configuration.listeners.map(\.bind)
             + [configuration.api.http, configuration.api.https?.bind].compactMap { $0 }
