@@ -4,6 +4,8 @@ import Logging
 import MQTTCodec
 import RowQueue
 import RuleEngine
+import RuleState
+import Windows
 
 /// Turns rows into messages, and logs those that it could not. Confined to its shard. [EMQX rule-sql: republish]
 final class Republisher {
@@ -53,9 +55,8 @@ final class Republisher {
             let hops = (message?.traits.hops ?? 0) &+ 1
             let ruleCount = message?.traits.ruleCount ?? 0
             try checkLimits(after: ruleCount, runner.rule)
-            var origin = RepublishEvent()
-            origin.flags = try event.value(of: .flags, in: writer.context)
-            origin.publishProperties = try event.value(of: .pubProps, in: writer.context)
+            let isComputed = runner.rule.state?.rule.kind ?? .filter != .filter
+            var origin = try RepublishEvent(event, isComputed: isComputed, in: writer.context)
             // A message from the disk or another node has the rule's id as its client id.
             if ruleCount > 0 { origin.republishedBy = message?.publisher.map { $0.ruleID ?? $0.clientID } }
             let templates = writer.templates(for: runner.rule)

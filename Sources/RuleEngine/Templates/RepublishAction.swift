@@ -12,7 +12,8 @@ package struct RepublishArguments: Sendable {
 
     package var topic: String
     package var payload = "${payload}"
-    package var qos = Argument.template("${qos}")
+    /// Nil for the QoS of the cause; see ``RepublishEvent/qos``.
+    package var qos: Argument?
     package var retain = Argument.template("${retain}")
     package var directDispatch = Argument.boolean(false)
     package var userProperties = "${user_properties}"
@@ -36,8 +37,25 @@ package struct RepublishEvent {
     package var publishProperties = Value.undefined
     /// The rule that published the message, when a rule did.
     package var republishedBy: String?
+    /// The QoS of the published message that caused the row, and 1 for any other cause.
+    package var qos: UInt8 = 1
+    /// Whether it is one of `$events/…`, whose column `qos` describes a subscription or another message.
+    package var isNotice = false
 
     package init() {}
+
+    /// - Parameter isComputed: whether the rule's state has computed the row, so that no single message is its cause.
+    package init(_ event: any EventColumns, isComputed: Bool, in context: EvaluationContext) throws(EvaluationError) {
+        flags = try event.value(of: .flags, in: context)
+        publishProperties = try event.value(of: .pubProps, in: context)
+        guard !isComputed else { return }
+        let name = try event.value(of: .event, in: context)
+        // The event of a source's message is named `$bridges/…`.
+        isNotice =
+            name.isText && name.bytes.first != UInt8(ascii: "$")
+            && compareBytes(name.bytes, Value.string("message.publish").bytes) != 0
+        if !isNotice { qos = RepublishAction.level(of: try event.value(of: .qos, in: context)) ?? 1 }
+    }
 }
 
 /// A message to publish. Its bytes lie in the context's arena and in the row: valid until the arena's next reset.
@@ -80,6 +98,7 @@ package struct RepublishAction: Sendable {
     private let topic: Template
     private let payload: RepublishPayload
     private let qos: Scalar
+    private let inheritsQoS: Bool
     private let retain: Scalar
     private let directDispatch: Scalar
     private let userProperties: UserProperties
@@ -132,7 +151,8 @@ package struct RepublishAction: Sendable {
         payload = RepublishPayload(body, payloads.inVersion(arguments.version))
         jsonTextOutputs = body.isJSON ? arguments.jsonTextOutputs : nil
         textStyle = arguments.version < .v2 ? .unicode : .exact
-        qos = scalar(arguments.qos)
+        qos = scalar(arguments.qos ?? .template("${qos}"))
+        inheritsQoS = arguments.qos == nil
         retain = scalar(arguments.retain)
         directDispatch = scalar(arguments.directDispatch)
         let copied = ["${pub_props.'User-Property'}", "${.pub_props.'User-Property'}"]
@@ -178,7 +198,7 @@ extension RepublishAction {
         var message = RepublishedMessage(
             topic: topic,
             payload: try payload.bytes(row: row, topic: topic, context: context),
-            qos: try qualityOfService(row, context),
+            qos: try qualityOfService(row, event, context),
             retain: try flag(retain, "retain", row, context),
             isDuplicate: event.flags.member(Value.string("dup").bytes).isTrue,
             directDispatch: try flag(directDispatch, "direct_dispatch", row, context),
@@ -203,14 +223,24 @@ extension RepublishAction {
         }
     }
 
-    private func qualityOfService(_ row: Value, _ context: TemplateContext) throws(EvaluationError) -> UInt8 {
+    /// Without the argument, a column `qos` can raise the QoS of the cause, but not lower it. Differs from EMQX, where a
+    /// missing value is 0.
+    private func qualityOfService(
+        _ row: Value, _ event: RepublishEvent, _ context: TemplateContext
+    ) throws(EvaluationError) -> UInt8 {
         let value = try self.value(qos, row, context)
-        let number =
-            value.kind == .string ? NumberText.integer(value.bytes) : value.kind == .integer ? value.integer : nil
-        if value.isUndefined { return 0 }
-        guard let number, number >= 0, number <= 2 else {
+        if inheritsQoS { return event.isNotice ? event.qos : max(event.qos, Self.level(of: value) ?? 0) }
+        guard let level = value.isMissing ? event.qos : Self.level(of: value) else {
             throw .badArgument(function: "republish", reason: "the rendered qos is not 0, 1 or 2")
         }
+        return level
+    }
+
+    /// Nil unless the value is 0, 1 or 2, as a number or as text.
+    fileprivate static func level(of value: Value) -> UInt8? {
+        let number =
+            value.kind == .string ? NumberText.integer(value.bytes) : value.kind == .integer ? value.integer : nil
+        guard let number, number >= 0, number <= 2 else { return nil }
         return UInt8(number)
     }
 

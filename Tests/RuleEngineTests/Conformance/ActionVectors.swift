@@ -23,6 +23,8 @@ enum ActionVectors {
         let action = RepublishAction(try arguments(vector.at("republish"), bench), ruleID: "rule1")
         let environment = try bench.material(vector.at("env"))
         var event = RepublishEvent()
+        // The vectors have no causing message, and EMQX takes a missing QoS for 0.
+        event.qos = 0
         event.flags = environment.at("flags")
         event.publishProperties = environment.at("pub_props")
         let by = environment.at("headers").at("republish_by")

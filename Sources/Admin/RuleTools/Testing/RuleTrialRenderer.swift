@@ -169,9 +169,7 @@ struct RuleTrialRenderer {
     private func republish(_ action: RepublishAction, _ row: Value, _ seen: inout RuleTrialResult)
         throws(EvaluationError)
     {
-        var origin = RepublishEvent()
-        origin.flags = try event.value(of: .flags, in: context)
-        origin.publishProperties = try event.value(of: .pubProps, in: context)
+        let origin = try RepublishEvent(event, isComputed: definition.state?.kind ?? .filter != .filter, in: context)
         let templates = self.templates
         templates.payloadEncoding = definition.payloadEncoding
         guard let message = try action.message(row: row, event: origin, context: templates) else { return }

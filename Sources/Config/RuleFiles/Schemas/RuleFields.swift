@@ -115,7 +115,8 @@ enum RepublishFields {
             "A template. `${.}` sends the whole row, and so does an empty text in a rule file. By default the row's column `payload` is sent; without that column, version 2 sends the whole row."
     ).with(.prominent, .multiline)
     static let qos = Field(
-        "qos", .republishedQoS, default: .template("${qos}"), hotReload: true, doc: "0 when missing."
+        "qos", .republishedQoS, hotReload: true,
+        doc: "Defaults to the QoS of the causing message, and to 1 for events and stateful results."
     ).with(.prominent)
     static let retain = Field(
         "retain", .republishedFlag, default: .template("${retain}"), hotReload: true, doc: "false when missing."
