@@ -26,7 +26,7 @@ import Testing
         let codec = try #require(schema.codec(named: name))
         let arena = Arena()
         let output = OutputBuffer()
-        try payload.withUnsafeBytes { try JSON.append(try codec.decode($0, in: arena), to: output) }
+        try payload.withUnsafeBytes { _ = try JSON.append(try codec.decode($0, in: arena), to: output) }
         return withExtendedLifetime((arena, codec)) { output.description }
     }
 

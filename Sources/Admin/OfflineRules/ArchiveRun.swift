@@ -200,7 +200,7 @@ package struct ArchiveRun {
         do throws(EvaluationError) {
             try JSON.append(
                 try result.row, to: output, undefinedAs: rule.compiled.options.version.undefinedAs,
-                keepsBytes: offline.context.arena.keepsBytes,
+                keepsBytes: offline.context.arena.keepsBytes, marksText: true,
                 limit: EvaluationLimits.maxRowBytes)
             output.append(UInt8(ascii: "\n"))
             summary.rows += 1

@@ -80,7 +80,6 @@ extension Value {
         do throws(EvaluationError) { try arena.appendJSON(self, to: output, undefinedAs: undefinedAs) } catch {
             let templates = TemplateContext(arena: arena)
             templates.undefinedAs = undefinedAs
-            templates.payloadEncoding = .auto
             output.removeAll()
             try templates.appendRow(self, to: output)
         }

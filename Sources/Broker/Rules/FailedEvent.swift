@@ -214,7 +214,7 @@ final class FailedEventEncoder {
         }
         let shown = if case .result(let row) = rows?.source { row } else { try context.arena.object(members) }
         let json = OutputBuffer()
-        let isEncoded = (try? JSON.append(shown, to: json)) != nil
+        let isEncoded = (try? JSON.append(shown, to: json, marksText: true)) != nil
         return RequestPreview(method: "STATE", body: isEncoded ? Array(json.bytes) : nil)
     }
 }

@@ -34,6 +34,7 @@ extension RepublishedMessage {
     /// Why no client could have sent this message; nil if one could. [MQTT-3.3.2-2]
     func problem(maxTopicLevels: Int) -> String? {
         guard UTF8Text.isValid(topic) else { return "the rendered topic is not UTF-8" }
+        guard PayloadEncoding.isUTF8(from) else { return "the rendered from is not UTF-8" }
         guard TopicSyntax.levels(topic) <= maxTopicLevels else { return "the rendered topic has too many levels" }
         return invalidProperty.map { "the rendered \($0) is invalid" }
     }

@@ -40,7 +40,7 @@ package struct UnusableValues {
             let kept = (0..<min(Int(latest.count), text.scalarCount)).map { text[$0] }
             let output = OutputBuffer()
             (kept + (kept.count < latest.count ? Array("…".utf8) : [])).withUnsafeBytes {
-                JSON.appendString($0, to: output)
+                _ = JSON.appendString($0, to: output)
             }
             return output.description
         case .boolean: return "\(latest.isTrue)"

@@ -4,9 +4,9 @@ package import Buffers
 ///
 /// A payload of a binary format is never text, although a short one may happen to be UTF-8: `utf8` and `auto` give base64.
 package enum PayloadEncoding: String, Sendable, CaseIterable {
-    /// Text where it is UTF-8, base64 where it is not.
+    /// Text where it is UTF-8, and marked Base64 where it is not.
     case auto
-    /// Text; what is not UTF-8 becomes U+FFFD.
+    /// Text; what is not UTF-8 becomes U+FFFD, in any column.
     case utf8
     case base64
     case hex
@@ -30,7 +30,10 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
                 guard error.isMalformedPayload || error == .depthLimit else { throw error }
             }
         }
-        if self != .base64, self != .hex, arena.codec(of: payload.bytes) == nil, Self.isUTF8(payload.bytes) {
+        // Without `keepsBytes`, text that is not UTF-8 is encoded and marked where it is written.
+        if self != .base64, self != .hex, arena.codec(of: payload.bytes) == nil,
+            !arena.keepsBytes || Self.isUTF8(payload.bytes)
+        {
             return nil
         }
         let output = arena.scratch
@@ -45,17 +48,31 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
 }
 
 extension TemplateContext {
-    /// Whether JSON may differ from the values that it is made of, other than by U+FFFD.
+    /// Whether a payload may be encoded even if it is UTF-8.
     @inline(__always)
     package var encodesPayloads: Bool {
-        (payloadEncoding != .utf8 || arena.keepsBytes)
-            && !(marksBytes && (payloadEncoding == .utf8 || payloadEncoding == .auto))
+        payloadEncoding == .utf8 || payloadEncoding == .auto ? arena.keepsBytes && !marksBytes : true
+    }
+
+    /// Whether the value is text that enters JSON as marked Base64.
+    func needsMark(_ value: Value) -> Bool {
+        value.isText && !value.isBinary && payloadEncoding != .utf8 && !ByteEncodings.isUTF8(value.bytes)
+    }
+
+    @inline(__always)
+    func appendJSON(_ value: Value, to output: OutputBuffer, undefinedAs: JSON.UndefinedEncoding)
+        throws(EvaluationError)
+    {
+        let isExact = try JSON.append(
+            value, to: output, undefinedAs: undefinedAs, keepsBytes: arena.keepsBytes,
+            marksText: payloadEncoding != .utf8, limit: arena.limit)
+        if !isExact { hasAlteredText = true }
     }
 
     /// Appends the whole row as JSON. A payload that is encoded has its encoding's name beside it, in the member
     /// `payload_encoding`.
     package func appendRow(_ row: Value, to output: OutputBuffer) throws(EvaluationError) {
-        try arena.appendJSON(try encoded(row: row), to: output, undefinedAs: undefinedAs)
+        try appendJSON(try encoded(row: row), to: output, undefinedAs: undefinedAs)
     }
 
     /// The row with its payloads as they enter JSON.

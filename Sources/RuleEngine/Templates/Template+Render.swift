@@ -45,6 +45,8 @@ private struct Rendering {
     private var slots = UnsafeMutableBufferPointer<JSONSlot>(start: nil, count: 0)
     /// One bit for each group: its column was scanned. Groups beyond 64 are read step by step.
     private var scanned: UInt64 = 0
+    /// The position of the part that is being written.
+    private var position = -1
 
     init(template: Template, row: Value, context: TemplateContext) {
         self.template = template
@@ -55,6 +57,7 @@ private struct Rendering {
     mutating func run(_ output: OutputBuffer, _ escaping: TemplateEscaping) throws(EvaluationError) {
         let end = output.count + context.arena.limit
         for part in template.parts {
+            position += 1
             let mark = output.count
             guard mark <= end else { throw .memoryLimit }
             if part.kind == .literal {
@@ -67,7 +70,7 @@ private struct Rendering {
                 // What is percent-encoded already is one part of a URL.
                 if part.filter == .url, escaping == .percent { continue }
             }
-            try escaping.apply(to: output, from: mark, in: context.arena)
+            try escaping.apply(to: output, from: mark, context)
         }
         guard output.count <= end else { throw .memoryLimit }
     }
@@ -114,7 +117,8 @@ private struct Rendering {
                 return try filtered(value, .json, to: output)
             }
             guard part.filter == .json else { return try filtered(value, part.filter, to: output) }
-            try filtered(try context.encoded(value, isColumn: template.isPayload(part)), .json, to: output)
+            let encoded = try context.encoded(value, isColumn: template.isPayload(part))
+            if !appendMarked(encoded, isQuoted: false, to: output) { try filtered(encoded, .json, to: output) }
         }
     }
 
@@ -156,12 +160,14 @@ extension Rendering {
                 output.append("null")
             }
         } else if isJSON || part.place == .jsonString && part.filter == .text && value.isText {
-            try appendJSON(value, of: part, to: output, asText: !isJSON)
+            let encoded = try context.encoded(value, isColumn: template.isPayload(part))
+            if part.place != .jsonString || !isJSON, appendMarked(encoded, isQuoted: !isJSON, to: output) { return }
+            try appendJSON(value, as: encoded, of: part, to: output, asText: !isJSON)
         } else {
             try filtered(value, part.filter, style: .exact, to: output)
         }
         if part.place == .jsonString {
-            try TemplateEscaping.jsonString.apply(to: output, from: mark, in: context.arena)
+            try TemplateEscaping.jsonString.apply(to: output, from: mark, context)
         } else if part.place == .jsonValue, !isJSON {
             // An encoded value is a string.
             try encodeTail(.json, from: mark, output)
@@ -169,10 +175,9 @@ extension Rendering {
     }
 
     /// - Parameter asText: whether it is a text that goes into a string.
-    private func appendJSON(_ value: Value, of part: Template.Part, to output: OutputBuffer, asText: Bool)
-        throws(EvaluationError)
-    {
-        let encoded = try context.encoded(value, isColumn: template.isPayload(part))
+    private func appendJSON(
+        _ value: Value, as encoded: Value, of part: Template.Part, to output: OutputBuffer, asText: Bool
+    ) throws(EvaluationError) {
         if asText {
             return try filtered(encoded, encoded.isBinary ? .base64 : .text, style: .exact, to: output)
         }
@@ -201,13 +206,33 @@ extension Rendering {
 
 // Values on their way out.
 extension Rendering {
+    /// Writes text that is not UTF-8 as marked Base64, if its placeholder is the whole value of a member.
+    /// - Parameter isQuoted: whether the placeholder stands in a JSON string.
+    /// - Returns: false if it has written nothing.
+    private func appendMarked(_ value: Value, isQuoted: Bool, to output: OutputBuffer) -> Bool {
+        guard context.needsMark(value), isQuoted || !context.arena.keepsBytes && !context.marksBytes else { return false }
+        return template.pool.withUnsafeBytes { pool -> Bool in
+            func literal(at index: Int) -> Bytes {
+                guard template.parts.indices.contains(index), case let part = template.parts[index], part.kind == .literal
+                else { return Bytes(start: nil, count: 0) }
+                return Bytes(rebasing: pool[part.start..<part.start + part.count])
+            }
+            let (before, quote) = (literal(at: position - 1), UInt8(ascii: "\""))
+            guard !isQuoted || before.last == quote && literal(at: position + 1).first == quote,
+                let key = JSON.lastKey(in: Bytes(rebasing: before.dropLast(isQuoted ? 1 : 0)))
+            else { return false }
+            JSON.appendMarked(value.bytes, key: key, isQuoted: isQuoted, to: output)
+            return true
+        }
+    }
+
     private func filtered(
         _ value: Value, _ filter: Template.Filter, style: TextStyle = .unicode, to output: OutputBuffer
     ) throws(EvaluationError) {
         let mark = output.count
         if filter == .json || value.kind == .object {
             let marksBytes = context.marksBytes && (filter == .json || filter == .text)
-            try context.arena.appendJSON(
+            try context.appendJSON(
                 marksBytes ? try WrittenBytes.marked(value, in: context.arena) : value, to: output,
                 undefinedAs: template.missing == .null ? .null : context.undefinedAs)
             if filter == .json { return }

@@ -19,7 +19,9 @@ package final class TemplateContext {
     /// How undefined members of the whole row are written.
     package var undefinedAs: JSON.UndefinedEncoding
     /// How the payload enters JSON.
-    package var payloadEncoding = PayloadEncoding.utf8
+    package var payloadEncoding = PayloadEncoding.auto
+    /// Whether JSON has got text that is not UTF-8, since the owner has cleared it.
+    package var hasAlteredText = false
     /// See ``CompiledRule/jsonTextOutputs(ofSQL:)``.
     package var jsonTextOutputs: Set<String> = []
     /// Whether the text is JSON that will be encoded in a binary format. It then has ``WrittenBytes``.
@@ -81,15 +83,16 @@ extension TemplateEscaping {
     var coversLiterals: Bool { self == .jsonString }
 
     /// Rewrites what was appended after `mark`.
-    func apply(to output: OutputBuffer, from mark: Int, in arena: Arena) throws(EvaluationError) {
+    func apply(to output: OutputBuffer, from mark: Int, _ context: TemplateContext) throws(EvaluationError) {
         guard self != .none else { return }
         let tail = Bytes(rebasing: output.bytes[mark...])
         guard needsWork(tail) else { return }
-        let copy = try arena.string(copying: tail).bytes
+        let copy = try context.arena.string(copying: tail).bytes
         output.truncate(to: mark)
         switch self {
         case .none: output.append(copy)
-        case .jsonString: JSON.appendEscaped(copy, to: output)
+        case .jsonString:
+            if !JSON.appendEscaped(copy, to: output), context.payloadEncoding != .utf8 { throw .notText }
         case .percent:
             PercentEncoding.append(copy, to: output)
         case .fileName:

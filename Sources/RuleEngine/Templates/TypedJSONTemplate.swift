@@ -45,10 +45,13 @@ package struct TypedJSONTemplate: Sendable {
     ///
     /// A single placeholder without a value is the string `"undefined"`, an empty string or null by the policy.
     package func render(row: Value, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError) {
+        var start = output.count
         for part in parts {
             switch part {
-            case .literal(let bytes): output.append(bytes)
-            case .value(let template): try append(template, row, output, context)
+            case .literal(let bytes):
+                start = output.count
+                output.append(bytes)
+            case .value(let template): try append(template, row, output, literalStart: start, context)
             case .text(let template):
                 output.append(UInt8(ascii: "\""))
                 try template.render(row: row, into: output, context: context, escaping: .jsonString)
@@ -57,12 +60,17 @@ package struct TypedJSONTemplate: Sendable {
         }
     }
 
+    /// - Parameter literalStart: where the output has the literal part before the value, which may end with its key.
     private func append(
-        _ template: Template, _ row: Value, _ output: OutputBuffer, _ context: TemplateContext
+        _ template: Template, _ row: Value, _ output: OutputBuffer, literalStart: Int, _ context: TemplateContext
     ) throws(EvaluationError) {
         let value = try typedValue(template, row, context)
+        if context.needsMark(value), !context.arena.keepsBytes {
+            let literal = try context.arena.string(copying: Bytes(rebasing: output.bytes[literalStart...])).bytes
+            return JSON.appendMarked(value.bytes, key: JSON.lastKey(in: literal), to: output)
+        }
         guard value.isUndefined, missing != .compat else {
-            return try context.arena.appendJSON(
+            return try context.appendJSON(
                 value, to: output, undefinedAs: version < .v2 ? context.undefinedAs : .null)
         }
         switch missing {
@@ -116,7 +124,7 @@ package struct TypedJSONTemplate: Sendable {
         placeholders += template.placeholders
         if let constant = template.constant {
             let output = OutputBuffer()
-            constant.withUnsafeBytes { JSON.appendString($0, to: output) }
+            constant.withUnsafeBytes { _ = JSON.appendString($0, to: output) }
             add(Array(output.bytes))
         } else if keepsType, template.isSingleValue {
             parts.append(.value(template))

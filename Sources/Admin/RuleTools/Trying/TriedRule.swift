@@ -99,7 +99,7 @@ package struct TriedRule {
                 text.removeAll()
                 try JSON.append(
                     try output.row, to: text, undefinedAs: rule.options.version.undefinedAs,
-                    keepsBytes: offline.context.arena.keepsBytes,
+                    keepsBytes: offline.context.arena.keepsBytes, marksText: true,
                     limit: EvaluationLimits.maxRowBytes)
                 rows.append(text.description)
             } catch { failure = failure ?? failed(error, input, coverage.failure) }

@@ -29,7 +29,7 @@ enum RootSugar {
         }
         let form = object.kind == .webhook ? "webhook" : object.node["path"] == nil ? "archive" : "file"
         let own = ["trigger", "topics", "enable", "description"] + (form == "archive" ? ["events", "deliveries"] : [])
-        let options = object.kind == .webhook ? [] : ruleOptions
+        let options = object.kind == .webhook ? [RuleFields.payloadEncoding.name] : ruleOptions
         let condition = object.kind == .webhook ? object.node["when"] : nil
         let head = object.node.made(.mapping(entries.filter { own.contains($0.name) }), style: .block)
         let fields = FieldSet(
@@ -55,9 +55,6 @@ enum RootSugar {
         rule = rule.adding("actions", place.made(.sequence([action])))
         for field in ["enable", "description"] + options {
             if let value = object.node[field] { rule = rule.adding(field, value) }
-        }
-        if form == "file", rule["payload_encoding"] == nil {
-            rule = rule.adding("payload_encoding", place.made(.scalar("auto")))
         }
         return RawObject(
             kind: .rule, type: "", name: object.name + suffix(object.kind), key: object.key,

@@ -40,7 +40,7 @@ enum RuleFields {
         doc: "What happens to an event for which the SQL raises an error."
     ).with(.plain)
     static let payloadEncoding = Field(
-        "payload_encoding", FieldType<PayloadEncoding>.choice, default: .utf8, hotReload: true,
+        "payload_encoding", FieldType<PayloadEncoding>.choice, default: .auto, hotReload: true,
         doc: "How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it; "
             + "decoded writes the value that it stands for.")
     static let sample = Field(

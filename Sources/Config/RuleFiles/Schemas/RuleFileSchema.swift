@@ -13,7 +13,7 @@ package enum RuleFileSchema {
     package static var forms: [String: [any ConfigField]] {
         var forms = [
             "rule": RuleFields.all.fields, "republish": RepublishFields.all.fields,
-            "webhook": flat("http") + [RootSugar.description],
+            "webhook": flat("http") + webhookOptions,
             "archive": [RootSugar.trigger, RootSugar.events, RootSugar.deliveries, RootSugar.description]
                 + flat("archive") + archiveOptions,
         ]
@@ -198,7 +198,12 @@ package enum RuleFileSchema {
 
     private static let shortFormKeys: [any ConfigField] = [RootSugar.trigger, RootSugar.enable, RootSugar.description]
 
-    private static var rootWebhook: ValueShape { .object(named: "webhooks", shortFormKeys + [when] + inline("http")) }
+    private static let webhookOptions: [any ConfigField] = [RootSugar.description, RuleFields.payloadEncoding]
+
+    private static var rootWebhook: ValueShape {
+        let own: [any ConfigField] = [when, RuleFields.payloadEncoding]
+        return .object(named: "webhooks", shortFormKeys + own + inline("http"))
+    }
 
     /// A managed archive, or plain files when it has a `path`.
     private static var rootArchive: ValueShape {

@@ -101,7 +101,6 @@ final class RowStatement {
         hasSelection = filter.selection != nil
         templates = TemplateContext(arena: context.arena)
         templates.undefinedAs = .null
-        templates.payloadEncoding = .auto
     }
 
     private static func sql(_ filter: ArchiveFilter, from topic: String) -> String {

@@ -115,7 +115,7 @@ package struct ArchiveRow {
 
     static func escaped(_ text: String) -> [UInt8] {
         let output = OutputBuffer()
-        Array(text.utf8).withUnsafeBytes { JSON.appendEscaped($0, to: output) }
+        Array(text.utf8).withUnsafeBytes { _ = JSON.appendEscaped($0, to: output) }
         return Array(output.bytes)
     }
 

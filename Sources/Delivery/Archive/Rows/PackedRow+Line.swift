@@ -21,7 +21,7 @@ extension PackedRow {
         func append(_ key: StaticString, _ text: Bytes) -> Range<Int> {
             output.append(key)
             let start = output.count
-            if text.isEmpty { output.append("\"\"" as StaticString) } else { JSON.appendString(text, to: output) }
+            if text.isEmpty { output.append("\"\"" as StaticString) } else { _ = JSON.appendString(text, to: output) }
             return start + 1..<output.count - 1
         }
         output.append(#"{"timestamp":"# as StaticString)

@@ -104,7 +104,7 @@ package struct DeadLetterReplay {
     private func append(_ letter: DeadLetter, to appender: SinkAppender, of injector: RowInjector, isOwn: Bool)
         -> String?
     {
-        let use = injector.use(ruleID: letter.ruleID, undefinedAs: .text, payloadEncoding: .utf8).index
+        let use = injector.use(ruleID: letter.ruleID, undefinedAs: .text, payloadEncoding: .auto).index
         let format = appender.encoder.format
         let now = outlets.queues.runtime.read().wall
         return (letter.fallback?.target ?? []).withUnsafeBytes { target in

@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 import RowQueue
 import RuleEngine
 
@@ -227,10 +226,7 @@ final class RowEncoder {
                 } catch { throw templates.failure(error, in: "order_key") }
             }
             if storage != .none {
-                let isInexact =
-                    storage == .body
-                    && (templates.encodesPayloads
-                        || Self.hasReplacement(Bytes(rebasing: output.bytes[bodyStart...])))
+                let isInexact = storage == .body && (templates.encodesPayloads || templates.hasAlteredText)
                 try origin.append(row, as: isInexact ? .copy : storage, use, in: arena, to: output)
                 header.flags.insert(.hasOrigin)
             }
@@ -256,17 +252,6 @@ final class RowEncoder {
         }
     }
 
-    /// Whether the JSON has U+FFFD, which may stand for bytes that are not UTF-8.
-    private static func hasReplacement(_ json: Bytes) -> Bool {
-        guard var cursor = json.baseAddress else { return false }
-        let end = cursor + json.count
-        while let found = memchr(cursor, 0xEF, end - cursor).map(UnsafeRawPointer.init), end - found >= 3 {
-            if found.loadUnaligned(fromByteOffset: 1, as: UInt16.self).bigEndian == 0xBFBD { return true }
-            cursor = found + 1
-        }
-        return false
-    }
-
     private func templateContext(_ use: RuleUse, _ header: RowHeader, _ arena: Arena) -> TemplateContext {
         let templates: TemplateContext
         if let known = self.templates, known.arena === arena {
@@ -283,6 +268,7 @@ final class RowEncoder {
             templates.jsonTextOutputs = use.jsonTextOutputs ?? use.fieldLists.jsonTextOutputs
             templates.payloadEncoding = use.payloadEncoding
         }
+        templates.hasAlteredText = false
         templates.eventMilliseconds = header.eventMilliseconds
         templates.utcOffset = renderer.utcOffset(at: header.eventMilliseconds)
         if renderer.showsDeliveryID { templates.deliveryID = header.id.text }

@@ -39,7 +39,7 @@ struct RowOrigin {
     var messageID = SourceMessageID.none
     var storage = RowStorage.none
     var undefinedAs = JSON.UndefinedEncoding.text
-    var payloadEncoding = PayloadEncoding.utf8
+    var payloadEncoding = PayloadEncoding.auto
     /// The row was forwarded as a dead letter. It is not forwarded again, so forwarding cannot loop.
     var isDeadLetter = false
     /// When a dead letter or a replayed result was queued, in milliseconds since 1970. Its age counts from then.
@@ -142,8 +142,8 @@ struct RowOrigin {
         output.append(bigEndian: UInt32(0))
         output.append(storage.rawValue)
         output.append(UInt8(use.undefinedAs == .null ? 1 : 0))
-        // A body holds the payload already encoded.
-        output.append(UInt8(storage == .copy ? Self.encodings.firstIndex(of: use.payloadEncoding) ?? 0 : 0))
+        // A row is stored as its body only with `utf8` or `auto`, which never encode it a second time.
+        output.append(UInt8(Self.encodings.firstIndex(of: use.payloadEncoding) ?? 0))
         output.append(UInt8(isDeadLetter ? 1 : 0))
         if storage == .copy, let row {
             try ErlangTerm.append(row, to: output, marksBytes: true)

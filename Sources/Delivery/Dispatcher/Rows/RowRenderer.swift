@@ -62,7 +62,7 @@ package final class RuleUse: Sendable {
 
     /// - Parameter index: of the use's counters in the worker; 0 where nothing is counted.
     package init(
-        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .utf8,
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .auto,
         jsonTextOutputs: Set<String>? = nil, fieldLists: FieldListOutputs = FieldListOutputs(),
         hasErrorAction: Bool = false, index: Int = 0
     ) {

@@ -49,7 +49,7 @@ package enum TraceRecord {
         func append(_ key: StaticString, _ text: String) {
             var text = text
             steps.append(key)
-            text.withUTF8 { JSON.appendString(Bytes($0), to: steps) }
+            text.withUTF8 { _ = JSON.appendString(Bytes($0), to: steps) }
         }
         if !steps.isEmpty { steps.append(UInt8(ascii: ",")) }
         append(#"{"rule":"#, rule)

@@ -46,7 +46,7 @@ package final class SinkHandle: Sendable {
     ///   - place: tells several uses by one rule apart.
     ///   - generation: changes with the rule, so that its counters begin at zero.
     package func use(
-        ruleID: String, undefinedAs: JSON.UndefinedEncoding = .text, payloadEncoding: PayloadEncoding = .utf8,
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding = .text, payloadEncoding: PayloadEncoding = .auto,
         jsonTextOutputs: Set<String>? = nil, fieldLists: FieldListOutputs = FieldListOutputs(), place: Int = 0,
         generation: Int = 0, hasErrorAction: Bool = false
     ) -> RuleUse {

@@ -75,7 +75,7 @@ extension Arena {
     }
 
     /// Whether values may hold binary data of a typed topic or of a codec's function. JSON then has Base64 in place of a
-    /// string that is not UTF-8. Other rules keep EMQX's U+FFFD.
+    /// string that is not UTF-8, without a mark.
     @inline(__always)
     package var keepsBytes: Bool { typedPayload.count >= 0 || typedPayload.keepsBytes || typedPayload.hasOpaque }
 
@@ -87,7 +87,7 @@ extension Arena {
     package func appendJSON(_ value: Value, to output: OutputBuffer, undefinedAs: JSON.UndefinedEncoding = .text)
         throws(EvaluationError)
     {
-        try JSON.append(value, to: output, undefinedAs: undefinedAs, keepsBytes: keepsBytes, limit: limit)
+        try JSON.append(value, to: output, undefinedAs: undefinedAs, keepsBytes: keepsBytes, marksText: true, limit: limit)
     }
 
     /// The codec of a text that is a declared payload; nil for any other.
