@@ -13,6 +13,8 @@ package struct MQTTConnector: Sendable {
     /// Where the client id of its actions and sources is written.
     let clientIDNode: YAMLNode?
     let maxPacketSize: Int
+    /// Whether it tries MQTT 5 first, and uses the version of ``connect`` only at a broker without it.
+    package let negotiatesVersion: Bool
     /// Without a client id.
     let connect: ConnectPacket
     let password: SecretString?
@@ -29,6 +31,7 @@ package struct MQTTConnector: Sendable {
         maxPacketSize = values[Self.maxPacketSizeField].bytes
         password = values[Self.passwordField].flatMap { $0.isEmpty ? nil : $0 }
         prefix = values[Self.prefixField].isEmpty ? "sluice" : values[Self.prefixField]
+        negotiatesVersion = values[Self.version] == "auto"
         let version: ProtocolVersion = ["v3": .v31, "v5": .v5][values[Self.version]] ?? .v311
         var connect = ConnectPacket(
             version: version, clientID: "", cleanStart: values[Self.cleanStart],
@@ -38,6 +41,9 @@ package struct MQTTConnector: Sendable {
         connect.isBridge = bridgeMode == true && version != .v5
         self.connect = connect
     }
+
+    /// The version with which each attempt to connect begins.
+    var firstVersion: ProtocolVersion { negotiatesVersion ? .v5 : connect.version }
 
     /// Equal for connectors that name the same broker.
     package var broker: String {
@@ -98,8 +104,8 @@ package struct MQTTConnector: Sendable {
         hotReload: true,
         doc: "The user's password.")
     static let version = Field(
-        "proto_ver", .choice("v3", "v4", "v5"), default: "v4", hotReload: true,
-        doc: "v4 is MQTT 3.1.1. Only with v5 can a broker refuse a single message.")
+        "proto_ver", .choice("auto", "v3", "v4", "v5"), default: "auto", hotReload: true,
+        doc: "auto uses v5, or v4 (MQTT 3.1.1) at a broker without it. Only with v5 can a broker refuse a single message.")
     private static let prefixField = Field(
         "clientid_prefix", .mqttString, default: "sluice", hotReload: true, doc: "The prefix of the client ids.")
     private static let keepAlive = Field(

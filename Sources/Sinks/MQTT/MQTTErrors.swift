@@ -39,6 +39,12 @@ enum MQTTErrors {
         }
     }
 
+    /// Whether a broker without MQTT 5 may answer its CONNECT like this. [MQTT3-3.1.2-2]
+    static func mayRefuseVersion5(_ error: ClientError) -> Bool {
+        if case .refused(let reason) = error { return reason == .unsupportedProtocolVersion }
+        return mayRefuseBridge(error) && error.operatorAdvice == nil
+    }
+
     /// A DISCONNECT's answer to the only message of its connection; nil if it names no cause.
     static func disconnection(_ error: ClientError, topic: Bytes, hasOneTopic: Bool) -> ServerError? {
         guard case .disconnected(let reason) = error, !vagueReasons.contains(reason) else { return nil }

@@ -37,7 +37,10 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         let assignment: Assignment
         let instance: UInt32
         /// See ``MQTTSessionPlan/triesBridge``.
-        let triesBridge: Bool
+        var triesBridge: Bool
+        var version: ProtocolVersion
+        /// It only finds out whether the broker is up, and ends at its CONNACK; see ``MQTTSession/fallback(from:after:)``.
+        var isProbe = false
         var isAccepted = false
         var establishedAt: Int64?
         /// When it is closed at the latest. Until then it only finishes what is in flight.
@@ -45,7 +48,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     }
 
     private static let receiveMaximum: UInt16 = 4096
-    private static let sessionExpiry: UInt32 = 86_400
+    /// The session does not expire, as before MQTT 5. [MQTT5 §3.1.2.11.2]
+    private static let sessionExpiry = UInt32.max
     private static let tickInterval = Duration.milliseconds(100)
     /// Milliseconds, like the next two.
     private static let drainTimeout: Int64 = 2000
@@ -74,6 +78,8 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
     private var failures = 0
     /// Whether the server has accepted a connection of the plan's version.
     private var isServerKnown = false
+    /// Whether the broker has accepted the last connection, and that had MQTT 3.
+    private var hasAcceptedVersion3 = false
     private var nextAttempt: Int64 = 0
     private var waitingSince: Int64?
     private var isTicking = false
@@ -97,6 +103,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             if assignment?.plan.version != wanted?.plan.version {
                 endBackoff()
                 isServerKnown = false
+                hasAcceptedVersion3 = false
             }
             let running = assignment?.activeMonitors ?? []
             for monitor in wanted?.activeMonitors ?? [] where !running.contains(where: { $0 === monitor }) {
@@ -234,7 +241,10 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             return
         }
         if failures == 0 { for monitor in wanted.activeMonitors { monitor.set(.connecting) } }
-        connect(Attempt(assignment: wanted, instance: instance, triesBridge: wanted.plan.triesBridge))
+        connect(
+            Attempt(
+                assignment: wanted, instance: instance, triesBridge: wanted.plan.triesBridge,
+                version: wanted.plan.connector.firstVersion))
     }
 
     private func isOutdated(_ attempt: Attempt, instance: UInt32?) -> Bool {
@@ -262,8 +272,9 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         var connect = plan.connector.connect
         connect.clientID = plan.clientID(instance: attempt.instance)
         connect.cleanStart = !plan.isPersistent
-        if attempt.triesBridge { connect.isBridge = true }
-        if !plan.hasWill { connect.will = nil }
+        connect.version = attempt.version
+        connect.isBridge = (connect.isBridge || attempt.triesBridge) && attempt.version != .v5
+        if !plan.hasWill || attempt.isProbe { connect.will = nil }
         if plan.isPersistent { connect.properties.sessionExpiryInterval = Self.sessionExpiry }
         // The messages of stopped sources stay unacknowledged, so the broker should send few.
         if !plan.sources.isEmpty || plan.isPersistent {
@@ -310,12 +321,10 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         var failure = MQTTErrors.connectionEnd(error, text: reason, wasConnected: attempt.establishedAt != nil)
         if window.isReleasing { failure.verdict = .retryable(reason: "\(error): \(MQTTErrors.qos2Advice)") }
         let isAlone = window.published == 1
-        // A proxy whose broker is down closes connections too.
-        let expectsBridge = subscriber.recorded.contains(where: \.isBridge) && failures < Self.failuresToDoubtBridge
+        let next = attempt.isAccepted ? nil : fallback(from: attempt, after: error)
         forgetConnection()
-        if attempt.triesBridge, !attempt.isAccepted, !expectsBridge, MQTTErrors.mayRefuseBridge(error) {
-            return connect(Attempt(assignment: attempt.assignment, instance: attempt.instance, triesBridge: false))
-        }
+        if let next { return connect(next) }
+        if !attempt.isAccepted { hasAcceptedVersion3 = false }
         guard !isSuspicious else {
             for publisher in publishers { publisher.connectionClosed(by: error, wasAlone: isAlone, window) }
             return reconcile()
@@ -326,6 +335,26 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
             publisher.fail(failure, window)
         }
         noteFailure(reason)
+    }
+
+    /// The attempt that follows at once, without what the broker may have refused: MQTT 5, and then the bridge mode.
+    ///
+    /// Some brokers refuse by closing the connection, but so does a proxy whose broker is down. A close therefore counts
+    /// against MQTT 5 only right after the broker has accepted MQTT 3, which a probe finds out.
+    private func fallback(from attempt: Attempt, after error: ClientError) -> Attempt? {
+        let connector = attempt.assignment.plan.connector
+        var next = attempt
+        if attempt.version == .v5 {
+            guard connector.negotiatesVersion, MQTTErrors.mayRefuseVersion5(error) else { return nil }
+            next.version = connector.connect.version
+            if case .refused = error { return next }
+            next.isProbe = !hasAcceptedVersion3
+        } else {
+            let expectsBridge = subscriber.recorded.contains(where: \.isBridge) && failures < Self.failuresToDoubtBridge
+            guard attempt.triesBridge, !expectsBridge, MQTTErrors.mayRefuseBridge(error) else { return nil }
+            next.triesBridge = false
+        }
+        return next
     }
 
     private func explain(_ error: ClientError, _ attempt: Attempt) -> String {
@@ -374,14 +403,22 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         current?.isAccepted = true
         connection.reliesOnPings = hasSources || !hasTransfer
         isServerKnown = true
-        // The sources' queued messages come before the SUBACK, and may take longer than an action's connect timeout.
-        for publisher in publishers { publisher.connectionAccepted() }
+        hasAcceptedVersion3 = connection.version != .v5
         // MQTT 3.1 does not tell.
         let isResumed = plan.isPersistent && (connection.isSessionPresent || connection.version == .v31)
-        window.begin(plan, limits: limits, isResumed: isResumed)
+        guard !attempt.isProbe else {
+            // The next connection would take the probe's empty session for the earlier one.
+            if !isResumed, !plan.isIdle { subscriber.noteNewSession(attempt.assignment) }
+            current?.drainEnd = MonotonicClock.milliseconds
+            client.execute { self.reconcile() }
+            return false
+        }
+        // The sources' queued messages come before the SUBACK, and may take longer than an action's connect timeout.
+        for publisher in publishers { publisher.connectionAccepted() }
+        window.begin(plan, version: connection.version, limits: limits, isResumed: isResumed)
         guard !plan.isIdle else { return true }
         let isBridge = attempt.triesBridge || plan.connector.connect.isBridge
-        inbox.begin(attempt.assignment, former: subscriber.recorded, isResumed: isResumed, isBridge: isBridge)
+        inbox.begin(attempt.assignment, version: connection.version, former: subscriber.recorded, isResumed: isResumed, isBridge: isBridge)
         window.returnPaths = inbox.returnPaths.compactMap { $0 }
         return subscriber.begin(
             attempt.assignment, on: connection, limits: limits, isResumed: isResumed, isBridge: isBridge)

@@ -52,7 +52,7 @@ struct MQTTSinkType: SinkType {
         let connector = MQTTConnector(action.requiredConnector)
         let renderer = try MQTTRenderer(
             action.values[Fields.parameters], origin: MQTTConnector.shownURL(action.requiredConnector),
-            hasProperties: connector.connect.version == .v5, RecordTemplates(action, password: connector.password))
+            hasProperties: connector.firstVersion == .v5, RecordTemplates(action, password: connector.password))
         let publication = MQTTPublication(action, of: self)
         // A probe must not take over the session of a running action or source.
         let fixedID = environment.mqttSessions == nil ? nil : publication?.clientID?.text

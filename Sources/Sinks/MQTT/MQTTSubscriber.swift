@@ -72,6 +72,8 @@ final class MQTTSubscriber {
     private var record: Record?
     private var assignment: MQTTSession.Assignment?
     private var requests: [Request] = []
+    private var version = ProtocolVersion.v311
+    /// Whether the connection has announced a bridge, or has MQTT 5 and subscribes with the options that stand for one.
     private var isBridge = false
     private var nextRetry = Int64.max
     private var connectedAt: Int64 = 0
@@ -108,6 +110,7 @@ final class MQTTSubscriber {
     ) -> Bool {
         self.assignment = assignment
         self.isBridge = isBridge
+        version = connection.version
         nextRetry = .max
         connectedAt = MonotonicClock.milliseconds
         if !isResumed { noteNewSession(assignment) }
@@ -162,8 +165,7 @@ final class MQTTSubscriber {
         guard let request = requests.first(where: { $0.packet.packetIdentifier == ack.packetIdentifier }),
             !ack.reasons.contains(where: \.isError)
         else { return [] }
-        let hasOptions = assignment?.plan.connector.connect.version == .v5
-        return !hasOptions || request.entry.options.retainHandling == .always ? request.sources : []
+        return version != .v5 || request.entry.options.retainHandling == .always ? request.sources : []
     }
 
     /// Those that were refused, or have waited for a backlog. The connection stays, since it may have other users.
@@ -194,7 +196,7 @@ final class MQTTSubscriber {
         for source in granted.flatMap(\.sources) where isWanted {
             let member = assignment.plan.sources[source]
             assignment.monitors[source].noteSubscribed(
-                lacksBridge: member.mirrorsRetained && member.needsBridge && !isBridge)
+                lacksBridge: member.mirrorsRetained && version != .v5 && !isBridge)
         }
         var remaining = recorded.filter { known in !granted.contains { $0.entry.filter == known.filter } }
         if granted.count == requests.count {
@@ -207,7 +209,7 @@ final class MQTTSubscriber {
         return true
     }
 
-    private func noteNewSession(_ assignment: MQTTSession.Assignment) {
+    func noteNewSession(_ assignment: MQTTSession.Assignment) {
         guard !recorded.isEmpty else { return }
         if assignment.plan.isPersistent { for monitor in assignment.monitors { monitor.noteLostSession() } }
         save([])
@@ -255,11 +257,17 @@ final class MQTTSubscriber {
             var options = source.definition.options
             // The broker queues no QoS 0 update while the source is offline.
             if source.mirrorsRetained { options.retainHandling = .always }
+            // The source's rules get the same messages and retain flags with either version that the broker may have.
+            if source.definition.connector.negotiatesVersion {
+                options.retainAsPublished = isBridge || source.mirrorsRetained
+                options.noLocal = source.definition.isNoLocal && source.definition.topics == filter || options.noLocal
+            }
             if let known = requests.firstIndex(where: { $0.entry.filter == filter }) {
                 let other = requests[known].entry.options
                 if other.qos != .atMostOnce { options.qos = other.qos }
                 if other.retainHandling == .always { options.retainHandling = .always }
                 options.noLocal = options.noLocal || other.noLocal
+                options.retainAsPublished = options.retainAsPublished || other.retainAsPublished
                 requests[known].packet.subscriptions[0].options = options
                 requests[known].sources.append(index)
                 continue
@@ -281,7 +289,7 @@ final class MQTTSubscriber {
             RecordedSubscription(
                 source: plan.sources[$0].definition.id, filter: request.entry.filter,
                 qos: request.entry.options.qos.rawValue,
-                isNoLocal: request.entry.options.noLocal && plan.connector.connect.version == .v5, isBridge: isBridge)
+                isNoLocal: request.entry.options.noLocal && version == .v5, isBridge: isBridge)
         }
     }
 

@@ -54,11 +54,11 @@ final class PublishWindow {
     /// Whether it waits for QoS 2 answers of a broker that has never given one.
     var lacksQoS2: Bool { flows > 0 && !hasAnsweredFlow }
 
-    func begin(_ plan: MQTTSessionPlan, limits: Properties, isResumed: Bool) {
+    func begin(_ plan: MQTTSessionPlan, version: ProtocolVersion, limits: Properties, isResumed: Bool) {
         self.limits = (limits.maximumQoS ?? 2, Int(limits.maximumPacketSize ?? .max), limits.retainAvailable != false)
         // [MQTT-3.3.4-7]
         size = min(plan.connector.maxInflight, Int(limits.receiveMaximum ?? .max), Self.maxIdentifier - Self.maxFlows)
-        limitsFlows = plan.connector.connect.version != .v5
+        limitsFlows = version != .v5
         isPersistent = plan.isPersistent
         mayHaveOpenFlows = isResumed && self.limits.maxQoS == 2
         hasOpenFlows = hasOpenFlows && mayHaveOpenFlows

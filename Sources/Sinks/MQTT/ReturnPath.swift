@@ -17,9 +17,9 @@ final class ReturnPath {
     private let version: ProtocolVersion
 
     /// Nil if the source needs none.
-    init?(source: Int, of plan: MQTTSessionPlan) {
+    init?(source: Int, of plan: MQTTSessionPlan, version: ProtocolVersion) {
         let member = plan.sources[source]
-        version = plan.connector.connect.version
+        self.version = version
         let isShared = member.definition.topics != member.definition.filter
         let mayGetEchoes =
             version != .v5 && (member.definition.asksForNoLocal || member.definition.isNoLocal && !isShared)

@@ -17,12 +17,14 @@ final class SourceInbox: @unchecked Sendable {
     /// What the messages of one connection have in common.
     private final class Intake {
         var assignment: MQTTSession.Assignment
+        let version: ProtocolVersion
         let routes: SourceRoutes
         /// The positions of the sources whose next messages follow a gap.
         var gaps: Set<Int>
 
-        init(_ assignment: MQTTSession.Assignment, former: [RecordedSubscription]) {
+        init(_ assignment: MQTTSession.Assignment, version: ProtocolVersion, former: [RecordedSubscription]) {
             self.assignment = assignment
+            self.version = version
             routes = SourceRoutes(assignment.plan.sources, former: former)
             gaps = Set(assignment.plan.sources.indices)
         }
@@ -52,7 +54,7 @@ final class SourceInbox: @unchecked Sendable {
                 let planned = assignment.plan.sources[source]
                 messages[source] = SourceMessages(
                     sourceID: planned.definition.id, server: planned.definition.server,
-                    version: planned.definition.connector.connect.version, returnTopics: planned.returnTopics,
+                    version: intake.version, returnTopics: planned.returnTopics,
                     followsGap: followsGap)
             }
             messages[source]?.append(flags: message.flags, body: message.body, position: position)
@@ -79,7 +81,7 @@ final class SourceInbox: @unchecked Sendable {
 
     /// By the source's position in the plan of the last connection.
     private(set) var returnPaths: [ReturnPath?] = []
-    private var lastVersion: UInt64?
+    private var lastVersions: (plan: UInt64, mqtt: ProtocolVersion)?
 
     /// - Parameter notify: is not called while the connection parses packets.
     init(_ client: BackgroundClient, notify: @escaping (Event) -> Void) {
@@ -93,10 +95,15 @@ final class SourceInbox: @unchecked Sendable {
     var needsRedelivery: Bool { hasSkipped && [pending, offered].allSatisfy { $0?.acknowledgements.isEmpty ?? true } }
 
     /// - Parameter former: the subscriptions for which the broker may have queued messages.
-    func begin(_ assignment: MQTTSession.Assignment, former: [RecordedSubscription], isResumed: Bool, isBridge: Bool) {
+    func begin(
+        _ assignment: MQTTSession.Assignment, version: ProtocolVersion, former: [RecordedSubscription], isResumed: Bool,
+        isBridge: Bool
+    ) {
         let plan = assignment.plan
-        if exchange(&lastVersion, with: plan.version) != plan.version {
-            let earlier = exchange(&returnPaths, with: plan.sources.indices.map { ReturnPath(source: $0, of: plan) })
+        if lastVersions?.plan != plan.version || lastVersions?.mqtt != version {
+            lastVersions = (plan.version, version)
+            let paths = plan.sources.indices.map { ReturnPath(source: $0, of: plan, version: version) }
+            let earlier = exchange(&returnPaths, with: paths)
             // The session may have queued echoes.
             for case let path? in returnPaths where path.own != nil {
                 for case let old? in earlier where old.sourceID == path.sourceID { path.own = old.own ?? path.own }
@@ -110,7 +117,7 @@ final class SourceInbox: @unchecked Sendable {
             if plan.isPersistent, !isResumed { path.mirror?.forgetValues() }
         }
         guard assignment.plan.sources.contains(where: \.isRunning) else { return }
-        intake = Intake(assignment, former: former)
+        intake = Intake(assignment, version: version, former: former)
     }
 
     /// Follows an edit that takes no new connection.
@@ -143,8 +150,7 @@ final class SourceInbox: @unchecked Sendable {
         if identifier != 0 { round.acknowledgements.append((header.flags & 4 == 0 ? .puback : .pubrec, identifier)) }
         round.bytes += Self.overhead
         do {
-            let message = try reader.read(
-                body, flags: header.flags, version: intake.assignment.plan.connector.connect.version)
+            let message = try reader.read(body, flags: header.flags, version: intake.version)
             let isRouted = intake.routes.forEachSource(of: message.view) { source in
                 guard !isOverfull else {
                     intake.gaps.insert(source)
@@ -188,7 +194,7 @@ final class SourceInbox: @unchecked Sendable {
     /// - Parameter packets: of messages that need no acknowledgement.
     private func add(_ packets: [[UInt8]], for source: Int) {
         guard let intake else { return }
-        let version = intake.assignment.plan.connector.connect.version
+        let version = intake.version
         for packet in packets {
             let round = pending ?? Round(intake.assignment)
             pending = round

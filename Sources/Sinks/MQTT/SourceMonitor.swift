@@ -31,7 +31,7 @@ package final class SourceMonitor: Sendable {
                 return "the remote broker had lost its session"
             }
             return lacksBridge
-                ? "without bridge mode, retained copies may become stale; set proto_ver: v5"
+                ? "without bridge mode, retained copies may become stale; use MQTT 5"
                 : nil
         }
     }

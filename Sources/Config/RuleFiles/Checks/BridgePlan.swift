@@ -76,12 +76,14 @@ package struct BridgePlan {
         sessions[index].sources.append(member)
         places.sources[source.id] = index
         if wills[added.connectorID] == nil || source.fixedClientID != nil { giveWill(of: added.connectorID, to: index) }
-        guard member.mirrorsRetained, member.needsBridge, source.connector.bridgeMode == false else { return }
+        guard member.mirrorsRetained, member.needsBridge, source.connector.bridgeMode == false,
+            !source.connector.negotiatesVersion
+        else { return }
         problems.append(
             source.node.problem(
                 .conflict,
                 "before v5 and with bridge_mode: false, updates of retained messages arrive without the retain flag, so the local copies become stale",
-                severity: .warning, hint: "set proto_ver: v5, or remove bridge_mode"))
+                severity: .warning, hint: "remove proto_ver or bridge_mode"))
     }
 
     /// A rule that tests the flag in its WHERE relies on its meaning before MQTT 5, where only a subscription's first messages
