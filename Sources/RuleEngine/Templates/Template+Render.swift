@@ -210,10 +210,13 @@ extension Rendering {
     /// - Parameter isQuoted: whether the placeholder stands in a JSON string.
     /// - Returns: false if it has written nothing.
     private func appendMarked(_ value: Value, isQuoted: Bool, to output: OutputBuffer) -> Bool {
-        guard context.needsMark(value), isQuoted || !context.arena.keepsBytes && !context.marksBytes else { return false }
+        guard context.needsMark(value), isQuoted || !context.arena.keepsBytes && !context.marksBytes else {
+            return false
+        }
         return template.pool.withUnsafeBytes { pool -> Bool in
             func literal(at index: Int) -> Bytes {
-                guard template.parts.indices.contains(index), case let part = template.parts[index], part.kind == .literal
+                guard template.parts.indices.contains(index), case let part = template.parts[index],
+                    part.kind == .literal
                 else { return Bytes(start: nil, count: 0) }
                 return Bytes(rebasing: pool[part.start..<part.start + part.count])
             }

@@ -105,7 +105,9 @@ package struct MQTTConnector: Sendable {
         doc: "The user's password.")
     static let version = Field(
         "proto_ver", .choice("auto", "v3", "v4", "v5"), default: "auto", hotReload: true,
-        doc: "auto uses v5, or v4 (MQTT 3.1.1) at a broker without it. Only with v5 can a broker refuse a single message.")
+        doc:
+            "auto uses v5, or v4 (MQTT 3.1.1) at a broker without it. Only with v5 can a broker refuse a single message."
+    )
     private static let prefixField = Field(
         "clientid_prefix", .mqttString, default: "sluice", hotReload: true, doc: "The prefix of the client ids.")
     private static let keepAlive = Field(

@@ -418,7 +418,9 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         window.begin(plan, version: connection.version, limits: limits, isResumed: isResumed)
         guard !plan.isIdle else { return true }
         let isBridge = attempt.triesBridge || plan.connector.connect.isBridge
-        inbox.begin(attempt.assignment, version: connection.version, former: subscriber.recorded, isResumed: isResumed, isBridge: isBridge)
+        inbox.begin(
+            attempt.assignment, version: connection.version, former: subscriber.recorded, isResumed: isResumed,
+            isBridge: isBridge)
         window.returnPaths = inbox.returnPaths.compactMap { $0 }
         return subscriber.begin(
             attempt.assignment, on: connection, limits: limits, isResumed: isResumed, isBridge: isBridge)

@@ -163,7 +163,19 @@ package enum HTTPActionFields {
         )
         static let secret = Field("secret", .secret, .required, doc: "whsec_ and base64, or any text.")
         static let previousSecret = Field("previous_secret", .secret, doc: "A second secret, used during rotation.")
-        static let all = FieldSet("sign", [scheme, secret, previousSecret]) { values, context in
+        static let covers = Field(
+            "covers", FieldType<WebhookSigner.Coverage>.choice,
+            doc: "Which form of a compressed body is signed; the standard scheme signs both by default.")
+        static let all = FieldSet("sign", [scheme, secret, previousSecret, covers]) { values, context in
+            let keys: [(any ConfigField, SecretString?)] = [
+                (secret, values[secret]), (previousSecret, values[previousSecret]),
+            ]
+            for (field, key) in keys where ["whsk_", "whpk_"].contains(key?.revealed.prefix(5) ?? "") {
+                context.report(
+                    values.problem(
+                        .badValue, "this is an Ed25519 key, but requests are signed with HMAC-SHA256",
+                        hint: "use a shared secret, which starts with whsec_", at: field))
+            }
             if values[scheme] == .standard, WebhookSigner.looksEncoded(values[secret].revealed) {
                 context.report(
                     values.problem(
@@ -218,6 +230,15 @@ package enum HTTPActionFields {
     ) { values, context in
         DeliveryFields.check(values, &context)
         ReplyFields.check(action: values, &context)
+        if let keys = values[sign], keys[Sign.scheme] == .github, keys[Sign.covers] == nil, values[compress] == "gzip" {
+            context.report(
+                values.problem(
+                    .conflict,
+                    "the scheme github carries one signature, which cannot cover both forms of a compressed body",
+                    hint:
+                        "set sign.covers to compressed, or to uncompressed if the receiver decompresses before it verifies",
+                    at: compress))
+        }
     }
 
     static let responseColumns: Set = ["status", "headers", "body"]

@@ -93,14 +93,20 @@ final class WebhookRequest {
             headers.appendMissing("Authorization") { $0.append("Bearer " + token.text) }
         }
         addQuery(settings, id: id)
-        // The signature covers the uncompressed body, because receivers' libraries verify text.
-        if let signer = settings.signer { try sign(with: signer, id: id) }
+        let seconds = Int(WallClock.microseconds / 1_000_000)
+        let none = Bytes(start: nil, count: 0)
+        if let signer = settings.signer, signer.scheme == .feishu {
+            reusableSignature = try signer.sign(body ?? none, seconds: seconds, into: signed)
+            body = signed.bytes
+        }
         plainBody = nil
         if let gzip, let plain = body, !plain.isEmpty, headers.value(of: "Content-Encoding") == nil {
             gzip.compress(plain, into: compressed)
             (body, plainBody) = (compressed.bytes, plain)
             headers.appendMissing("Content-Encoding") { $0.append("gzip") }
         }
+        settings.signer?.sign(
+            plainBody ?? body ?? none, compressed: plainBody == nil ? nil : body, id: id, seconds: seconds, headers)
     }
 
     /// Points the request that was built at a redirect's target, which may lack the computed parameters.
@@ -124,13 +130,5 @@ final class WebhookRequest {
         if let name = settings.idempotencyParameter { URLQuery.set(name, to: id.text, in: transfer.url) }
         guard settings.signer?.scheme == .dingtalk else { return }
         reusableSignature = settings.signer?.sign(url: transfer.url, milliseconds: Int(WallClock.microseconds / 1000))
-    }
-
-    private func sign(with signer: WebhookSigner, id: DeliveryID) throws(SinkFailure) {
-        let seconds = Int(WallClock.microseconds / 1_000_000)
-        let plain = body ?? Bytes(start: nil, count: 0)
-        guard signer.scheme == .feishu else { return signer.sign(plain, id: id, seconds: seconds, transfer.headers) }
-        reusableSignature = try signer.sign(plain, seconds: seconds, into: signed)
-        body = signed.bytes
     }
 }

@@ -45,6 +45,11 @@ extension WebhookSettings {
         if let sign = values[Action.sign] {
             let previous = sign[Action.Sign.previousSecret].flatMap { $0.isEmpty ? nil : [$0] } ?? []
             signer = try WebhookSigner(sign[Action.Sign.scheme], secrets: [sign[Action.Sign.secret]] + previous)
+            signer?.coverage = sign[Action.Sign.covers]
+            if values[Action.successWhen] == nil, let implied = sign[Action.Sign.scheme].successCondition {
+                successCondition =
+                    RowCondition.compile(implied, ruleID: "", outputs: Action.responseColumns, version: .v2).condition
+            }
         }
     }
 

@@ -16,12 +16,26 @@ package struct WebhookSigner: Sendable {
         case dingtalk
         /// A Feishu or Lark bot's `timestamp` and `sign` in the JSON body, whose other members are not signed.
         case feishu
+
+        /// The default of `success_when`. A robot reports its errors with status 200.
+        var successCondition: String? {
+            switch self {
+            case .standard, .github: nil
+            case .dingtalk: "body.errcode = 0"
+            case .feishu: "body.code = 0"
+            }
+        }
     }
+
+    /// The form of a compressed body that a signature covers.
+    package enum Coverage: String, Sendable, CaseIterable { case uncompressed, compressed }
 
     /// What a signature may add to a body: `,"sign":"…","timestamp":"…"`.
     static let maxBodyBytes = 80
 
     let scheme: Scheme
+    /// Nil for a signature of each form, since a receiver may verify before or after it decompresses.
+    var coverage: Coverage?
     private let secret: SecretString
     private let keys: [SecretKey]
 
@@ -52,23 +66,30 @@ package struct WebhookSigner: Sendable {
     }
 
     /// Adds the headers of `standard` or `github`. A configured header of the same name wins, and is what gets signed.
-    /// - Parameter seconds: since 1970.
-    func sign(_ body: Bytes, id: DeliveryID, seconds: Int, _ headers: HeaderLines) {
+    /// - Parameters:
+    ///   - compressed: nil if the body is sent as it is.
+    ///   - seconds: since 1970.
+    func sign(_ body: Bytes, compressed: Bytes?, id: DeliveryID, seconds: Int, _ headers: HeaderLines) {
+        var bodies = [body]
+        if let compressed, coverage != .uncompressed { bodies = coverage == nil ? [body, compressed] : [compressed] }
         switch scheme {
         case .dingtalk, .feishu: break
         case .github:
             headers.appendMissing("X-Hub-Signature-256") { output in
                 output.append("sha256=")
-                HashFunction.sha256.hmac(Array(body), key: keys[0]).withUnsafeBytes {
+                HashFunction.sha256.hmac(Array(bodies[0]), key: keys[0]).withUnsafeBytes {
                     HexText.append($0, to: output)
                 }
             }
         case .standard:
             headers.appendMissing("webhook-id", value: id.append)
             headers.appendMissing("webhook-timestamp") { $0.append(decimal: seconds) }
-            let parts = [headers.value(of: "webhook-id"), headers.value(of: "webhook-timestamp"), body]
-            let message = Array(parts.map { Array($0 ?? Bytes(start: nil, count: 0)) }.joined(separator: ".".utf8))
-            let signatures = keys.map { "v1," + Base64.encode(HashFunction.sha256.hmac(message, key: $0)) }
+            var signatures: [String] = []
+            for body in bodies {
+                let parts = [headers.value(of: "webhook-id"), headers.value(of: "webhook-timestamp"), body]
+                let message = Array(parts.map { Array($0 ?? Bytes(start: nil, count: 0)) }.joined(separator: ".".utf8))
+                signatures += keys.map { "v1," + Base64.encode(HashFunction.sha256.hmac(message, key: $0)) }
+            }
             headers.appendMissing("webhook-signature") { $0.append(signatures.joined(separator: " ")) }
         }
     }

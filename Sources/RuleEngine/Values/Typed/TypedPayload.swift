@@ -87,7 +87,8 @@ extension Arena {
     package func appendJSON(_ value: Value, to output: OutputBuffer, undefinedAs: JSON.UndefinedEncoding = .text)
         throws(EvaluationError)
     {
-        try JSON.append(value, to: output, undefinedAs: undefinedAs, keepsBytes: keepsBytes, marksText: true, limit: limit)
+        try JSON.append(
+            value, to: output, undefinedAs: undefinedAs, keepsBytes: keepsBytes, marksText: true, limit: limit)
     }
 
     /// The codec of a text that is a declared payload; nil for any other.
