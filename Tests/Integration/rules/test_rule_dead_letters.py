@@ -47,6 +47,18 @@ def republish(topic: str, **options) -> dict:
     return {"republish": {"topic": topic, "payload": "${.}", "qos": 1}, **options}
 
 
+def test_a_republish_that_cannot_be_retained_leaves_a_dead_letter_and_the_old_value(sluice, client):
+    copy = {"republish": {"topic": "state", "payload": "${payload}", "qos": 1, "retain": True}}
+    rules = {"rules.yaml": text(copy=rule('SELECT payload FROM "t/#"', copy))}
+    broker = sluice({"retainer": {"max_payload_size": "4B"}}, rules)
+    device = client(broker)
+    device.publish_all("t/1", ["old", "too large"], qos=1)
+    (letter,) = wait_for(lambda: broker.ask("dlq show"), what="the dead letter")
+    assert "retainer.max_payload_size" in json.dumps(letter)
+    device.subscribe("state")
+    assert device.message().payload == b"old"
+
+
 def test_a_failed_message_survives_a_kill_and_is_replayed_for_its_rule_alone(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     other = rule(CORRECT, {"webhook": receiver.url + "/other"})

@@ -138,8 +138,8 @@ def test_a_changed_sink_gets_what_is_on_disk(sluice, client, faulty_receiver):
     holds_for(lambda: numbers(receiver) == list(range(300)), 1, "each row once")
 
 
-def test_a_file_with_a_buffer_on_disk_gets_every_acknowledged_line(sluice, client):
-    rule = file_rule("out", "f/#", select="payload.n as n", extra="      buffer: {mode: disk}")
+def test_a_file_gets_every_acknowledged_line(sluice, client):
+    rule = file_rule("out", "f/#", select="payload.n as n")
     broker = sluice(rules={"f.yaml": rule.replace("max_messages: 100, max_wait: 20ms", "max_messages: 501, max_wait: 10m")})
     publish(client(broker), "f/a", 500)
     broker.kill()
