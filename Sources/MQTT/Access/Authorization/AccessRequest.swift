@@ -9,7 +9,7 @@ package struct AccessRequest {
     package var isRetained: Bool
     package var topic: Bytes
     /// See ``AuthorizationSettings/matchesDollar``.
-    private(set) var mayMatchDollar = true
+    private(set) var mayMatchDollar: Bool?
 
     package init(_ action: AccessAction, topic: Bytes, qos: UInt8 = 0, isRetained: Bool = false) {
         self.action = action
@@ -18,7 +18,7 @@ package struct AccessRequest {
         self.isRetained = isRetained
     }
 
-    func matchingDollar(_ mayMatch: Bool) -> AccessRequest {
+    func matchingDollar(_ mayMatch: Bool?) -> AccessRequest {
         var request = self
         request.mayMatchDollar = mayMatch
         return request

@@ -105,7 +105,7 @@ package struct AccessQuestion: Sendable {
     package var qos: UInt8
     package var isRetained: Bool
     package var topic: [UInt8]
-    fileprivate var mayMatchDollar = true
+    fileprivate var mayMatchDollar: Bool?
 
     package init(_ request: AccessRequest) {
         action = request.action

@@ -9,8 +9,9 @@ package struct AuthorizationSettings: Sendable {
     package var isConfigured: Bool
     package var noMatch: NoMatch
     package var denyAction: DenyAction
-    /// False: no leading wildcard of a rule that allows covers `$…`, whatever its source says.
-    private(set) var matchesDollar: Bool
+    /// Whether a leading wildcard of a rule that allows covers `$…`. With nil, it does only where the rule or its source
+    /// says so; true adds the rules of ``AccessRule/inheritsDollar``, and false overrides all.
+    private(set) var matchesDollar: Bool?
     package var caches: Bool
     /// Decisions cached per client.
     package var cacheSize: Int
@@ -30,8 +31,9 @@ package struct AuthorizationSettings: Sendable {
             doc: "Whether a client is disconnected when an action is denied.")
 
         matchesDollar = keys.declare(
-            "match_dollar", .bool, default: true, emqx: .absent,
-            doc: "With `false`, a leading `+` or `#` allows `$SYS/…` in no source, also not in one that the API adds.")
+            "match_dollar", .bool, emqx: .absent,
+            doc: "With `true`, a leading `+` or `#` in an `acl.conf` or a database also allows `$SYS/…`. "
+                + "With `false`, it does not even where a rule or source has `match_dollar: true`.")
 
         keys.accept(IgnoredField("node_cache", because: "decisions are cached per connection"))
         keys.markAbsentInEMQX("node_cache")

@@ -44,6 +44,8 @@ package struct AccessRule: Sendable {
     let retain: Bool?
     /// Empty: all topics.
     let topics: [TopicPattern]
+    /// Whether its syntax has no `match_dollar`, so that ``AuthorizationSettings/matchesDollar`` decides what it allows.
+    package var inheritsDollar = false
 
     static let denyingAll = AccessRule(
         permission: .deny, who: .all, action: nil, qos: 7, retain: nil, topics: [])
@@ -54,8 +56,9 @@ package struct AccessRule: Sendable {
             who.matches(client, unclear: permission == .deny)
         else { return false }
         if topics.isEmpty { return true }
+        let mayMatchDollar = request.mayMatchDollar ?? !inheritsDollar
         return permission == .allow
-            ? topics.contains { $0.covers(request.topic, for: client, mayMatchDollar: request.mayMatchDollar) }
+            ? topics.contains { $0.covers(request.topic, for: client, mayMatchDollar: mayMatchDollar) }
             : topics.contains { $0.overlaps(request.topic, for: client) }
     }
 }

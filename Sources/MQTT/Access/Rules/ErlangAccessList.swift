@@ -20,7 +20,9 @@ package enum ErlangAccessList {
             }
             rules.append(rule)
         }
-        return try AccessFile.rules(Setting.list(rules).node, name: source.name)
+        var list = try AccessFile.rules(Setting.list(rules).node, name: source.name).rules
+        for index in list.indices { list[index].inheritsDollar = true }
+        return AccessRules(list)
     }
 
     /// `allow` or `deny`; nil for a term that is not a rule.

@@ -11,13 +11,13 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
         static var onlyAllows: Bool { Server.onlyAllows }
 
         let settings: QuerySettings<Server>
-        let allowsDollar: Bool
+        let allowsDollar: Bool?
 
         init(_ keys: KeySection) {
             settings = QuerySettings(keys, for: .rules)
             let denials = Server.onlyAllows ? "" : " In a row that denies, it always does."
             allowsDollar = keys.declare(
-                "match_dollar", .bool, default: true, emqx: .absent,
+                "match_dollar", .bool, emqx: .absent,
                 doc: "Whether a leading `+` or `#` in a row that allows also matches `$SYS/…`." + denials)
         }
 
@@ -32,7 +32,8 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
     let poolSize: Int
     private let pool: QueryPool<Server>
     private let lines: LogThrottle
-    private let allowsDollar: Bool
+    /// Nil leaves it to `authorization.match_dollar`.
+    private let allowsDollar: Bool?
     private let rowAlarm: RowAlarm
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
@@ -107,7 +108,7 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
     }
 
     private func rule(_ row: DatabaseRow) throws(AccessRuleError) -> AccessRule {
-        var rule: JSONValue = ["match_dollar": .boolean(allowsDollar || row["permission"] != "allow")]
+        var rule: JSONValue = ["match_dollar": .boolean(allowsDollar != false || row["permission"] != "allow")]
         for name in QueryPurpose.rules.columns { rule[name] = row[name].map(JSONValue.string) }
         if let topic = row["topic"], let meant = LegacyPlaceholder.replacingLevels(of: topic) {
             lines.warning(
@@ -115,7 +116,9 @@ final class DatabaseAuthorizer<Server: Database>: RemoteAuthorizer {
                 metadata: ["topic": "\(topic.bounded)", "replacement": "\(meant.bounded)"])
             if row["permission"] == "deny" { rule["topic"] = .array([.string(topic), .string(meant)]) }
         }
-        return try AccessRule(SubmittedRule(rule).stored)
+        var parsed = try AccessRule(SubmittedRule(rule).stored)
+        parsed.inheritsDollar = allowsDollar == nil
+        return parsed
     }
 
     /// Raises the alarm. A message gets no decision, since a denied one of MQTT 3 is acknowledged and dropped. A subscription is
