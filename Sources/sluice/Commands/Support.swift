@@ -68,12 +68,18 @@ enum Configuration {
     }
 
     /// The configuration of a node in that file, with variables and what is set for all nodes.
-    /// Also prints the warnings about its access rules.
+    /// Also checks its authorizers, and prints the warnings about their rules.
     /// - Throws: after all problems have been printed.
     static func load(_ file: String?) throws -> BrokerConfiguration {
         try inFolder(of: locate(file) ?? locateNode(nil).file) {
             let environment = InstalledService.environment(ofConfiguration: $0, warns: true)
             let loaded = BrokerConfiguration.load(file: $0, environment: environment, catalogue: .full)
+            for source in loaded.configuration?.access.authorization.sources ?? [] {
+                do { try source.check(readFile: environment.readFile) } catch {
+                    Problems.print(loaded.problems)
+                    throw Failure("\(error)")
+                }
+            }
             Problems.print(loaded.configuration?.identityWarnings(in: environment) ?? [])
             return loaded
         }
@@ -85,7 +91,7 @@ enum Configuration {
     }
 
     private static func inFolder(
-        of file: String?, _ body: (String?) -> BrokerConfiguration.Loaded
+        of file: String?, _ body: (String?) throws -> BrokerConfiguration.Loaded
     ) throws -> BrokerConfiguration {
         if let file, access(file, R_OK) != 0, errno == EACCES {
             throw ControlError(
@@ -103,14 +109,14 @@ enum Configuration {
     }
 
     private static func enter(
-        _ given: String?, _ body: (String?) -> BrokerConfiguration.Loaded
+        _ given: String?, _ body: (String?) throws -> BrokerConfiguration.Loaded
     ) throws -> BrokerConfiguration {
         let url = given.map { URL(fileURLWithPath: $0) }
         let folder = url?.deletingLastPathComponent().path ?? "."
         // Without one there is no such file either, which is said below.
         let hasEntered = FileManager.default.changeCurrentDirectoryPath(folder)
         let file = hasEntered && given?.contains("/") == true ? url?.path : given
-        let loaded = body(file)
+        let loaded = try body(file)
         Problems.print(loaded.problems)
         guard let configuration = loaded.configuration else { throw ExitCode(1) }
         return configuration
