@@ -10,6 +10,11 @@ listeners:
 authentication:
   - {mechanism: password_based, backend: built_in_database}
 
+# No client can publish or subscribe until a rule allows it:
+#   sluice ctl acl add all '{permission: allow, topic: "devices/${username}/#"}'
+authorization:
+  sources: [{type: built_in_database}]
+
 dashboard:
   listeners: {http: {bind: "0.0.0.0:18083"}}
 

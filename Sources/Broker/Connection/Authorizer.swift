@@ -212,7 +212,8 @@ final class Authorizer {
     func deniedSubscriptions(
         _ packet: SubscribePacket, session: Session, connection: Connection, claim: (String) -> String?
     ) throws(ProtocolViolation) -> [Int: ReasonCode]? {
-        guard rules.watchesAccess else { return [:] }
+        guard rules.watchesAccess || packet.subscriptions.contains(where: { $0.filter.utf8.contains(UInt8(ascii: "$")) })
+        else { return [:] }
         var denied: [Int: ReasonCode] = [:]
         var found: [(index: Int, filter: String, qos: UInt8, decision: AccessDecision)] = []
         var decisions: Decisions? { connection.authorization.decisions }
@@ -271,7 +272,7 @@ final class Authorizer {
     private func find(_ request: AccessRequest, hash: UInt64, for connection: Connection, isCounted: Bool = true)
         -> Finding
     {
-        guard let access, access.authorizes else { return .decided(.byDefault) }
+        guard let access, access.authorizes || request.readsSystem else { return .decided(.byDefault) }
         guard let client = connection.authorization.client else {
             return .decided(AccessDecision(isAllowed: false, source: .byDefault))
         }

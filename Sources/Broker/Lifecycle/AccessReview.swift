@@ -67,12 +67,13 @@ final class AccessReview {
 
     /// - Parameter endsUndecided: whether to end the subscriptions that only a remote source could allow.
     func reviewSubscriptions(of session: Session, endsUndecided: Bool = false) {
-        guard let access, access.authorizes, let client = session.access, !client.isSuperuser,
-            !session.subscriptions.isEmpty
+        guard let access, let client = session.access, !client.isSuperuser, !session.subscriptions.isEmpty
         else { return }
         let chain = access.authorizationChain
         for subscription in Array(session.subscriptions.values) {
-            guard let claim = subscription.claim, claim != Subscription.noClaim else { continue }
+            guard let claim = subscription.claim, claim != Subscription.noClaim,
+                access.authorizes || claim.utf8.first == UInt8(ascii: "$")
+            else { continue }
             let step = withBytes(claim) {
                 chain.decide(client, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
             }

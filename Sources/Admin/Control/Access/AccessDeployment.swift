@@ -107,7 +107,7 @@ package final class AccessDeployment: Sendable {
 
     func change(chains change: @escaping ChainTable.Change) throws {
         try follower.requireFeatureLevel(MetaTableName.chains.featureLevel)
-        try self.change(access.chainTable, .chains, [change])
+        try self.change(access.chainTable, .chains, [access.denyingByDefault(change)])
         access.activateChains()
         node.accessChanged()
     }

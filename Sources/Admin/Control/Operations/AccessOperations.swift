@@ -276,7 +276,7 @@ package enum AccessOperations {
         }
         try plane.access.change(rules: changes)
         guard request.mode != .remove else { return RulesChanged() }
-        return try review(request.lists, areFirst: false, plane.access.access)
+        return try activate(request.lists, areFirst: false, plane)
     }
 
     package static let prependRules = ControlOperation<RuleList, RulesChanged>.change(
@@ -284,7 +284,7 @@ package enum AccessOperations {
     ) { plane, _, list in
         let rules = try submitted(list)
         try plane.access.editRules(of: subject(of: list)) { $0 = rules + $0 }
-        return try review([list], areFirst: true, plane.access.access)
+        return try activate([list], areFirst: true, plane)
     }
 
     package static let removeRule = ControlOperation<RulePosition, Done>.change(
@@ -306,8 +306,13 @@ package enum AccessOperations {
         return Done()
     }
 
+    /// Gives added rules their source if they lack one, and reviews them. The rules come first, so that the new source
+    /// ends no subscription that they allow.
     /// - Parameter areFirst: whether the added rules begin their lists, instead of ending them.
-    private static func review(_ added: [RuleList], areFirst: Bool, _ access: AccessControl) throws -> RulesChanged {
+    private static func activate(_ added: [RuleList], areFirst: Bool, _ plane: ControlPlane) throws -> RulesChanged {
+        let access = plane.access.access
+        guard added.contains(where: { !$0.rules.isEmpty }) else { return RulesChanged() }
+        if let change = access.addingBuiltInSource { try plane.access.change(chains: change) }
         let check = access.identityCheck
         var (warnings, overlaps) = ([IdentityWarning](), [String]())
         for list in added {
@@ -320,7 +325,7 @@ package enum AccessOperations {
             }
         }
         return RulesChanged(
-            note: access.asksRules ? nil : "it has no effect: authorization.sources has no built_in_database",
+            note: access.asksRules ? nil : "it has no effect: the source built_in_database is disabled",
             warnings: warnings.nilIfEmpty, overlaps: overlaps.nilIfEmpty)
     }
 

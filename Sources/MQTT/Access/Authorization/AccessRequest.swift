@@ -18,6 +18,9 @@ package struct AccessRequest {
         self.isRetained = isRetained
     }
 
+    /// Whether it subscribes to the broker's own topics. No filter that begins with a wildcard does. [MQTT-4.7.2-1]
+    package var readsSystem: Bool { topic.starts(with: "$SYS/".utf8) && action == .subscribe }
+
     func matchingDollar(_ mayMatch: Bool?) -> AccessRequest {
         var request = self
         request.mayMatchDollar = mayMatch

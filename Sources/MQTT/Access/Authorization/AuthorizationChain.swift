@@ -1,4 +1,5 @@
 import Buffers
+import ConfigSchema
 
 /// The sources in their order: the first that has an opinion decides, then `no_match`. Immutable; a reload makes another.
 package final class AuthorizationChain: Sendable {
@@ -61,8 +62,11 @@ package final class AuthorizationChain: Sendable {
         return .decided(byDefault(client, request))
     }
 
-    /// `$SYS/…` is the broker's: only a rule lets others publish there. [MQTT-4.7.2-1]
+    /// Only a rule lets a client publish to `$SYS/…`, or subscribe to it from another machine. [MQTT-4.7.2-1]
     private func byDefault(_ client: ClientAccess, _ request: AccessRequest) -> AccessDecision {
+        if request.readsSystem, !settings.allowsRemoteSystem, NetworkAddress(client.peerHost)?.isLoopback != true {
+            return AccessDecision(isAllowed: false, source: .byDefault)
+        }
         guard settings.isConfigured || client.ownRules != nil else {
             let isAllowed = request.action != .publish || Self.isOpenWithoutRules(request.topic)
             return AccessDecision(isAllowed: isAllowed, source: .byDefault)

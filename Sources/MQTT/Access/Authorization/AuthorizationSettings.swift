@@ -8,6 +8,8 @@ package struct AuthorizationSettings: Sendable {
     /// Whether the configuration has the key `authorization`, or the API has set `no_match`.
     package var isConfigured: Bool
     package var noMatch: NoMatch
+    /// Whether ``noMatch`` also decides about subscriptions to `$SYS/…` from other machines.
+    private(set) var allowsRemoteSystem: Bool
     package var denyAction: DenyAction
     /// Whether a leading wildcard of a rule that allows covers `$…`. With nil, it does only where the rule or its source
     /// says so; true adds the rules of ``AccessRule/inheritsDollar``, and false overrides all.
@@ -19,6 +21,8 @@ package struct AuthorizationSettings: Sendable {
     package var cacheExcludes: [String]
     /// The enabled ones, in the order in which they are asked.
     package var sources: [SourceSettings]
+    /// Whether the configuration has the source `built_in_database`, enabled or not.
+    let listsBuiltInSource: Bool
     private let setsNoMatch: Bool
 
     init(_ keys: KeySection, isConfigured: Bool, types: EntryTypes<SourceSettings>) {
@@ -26,6 +30,9 @@ package struct AuthorizationSettings: Sendable {
         let noMatch = Field(
             "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "The decision when no source matches.")
         self.noMatch = keys.declare(noMatch)
+        allowsRemoteSystem = keys.declare(
+            "allow_remote_sys", .bool, default: false, emqx: .absent,
+            doc: "Whether `no_match: allow` also lets clients beyond loopback subscribe to `$SYS/…`.")
         denyAction = keys.declare(
             "deny_action", FieldType<DenyAction>.choice, default: .ignore,
             doc: "Whether a client is disconnected when an action is denied.")
@@ -58,6 +65,9 @@ package struct AuthorizationSettings: Sendable {
                     showsSource: false))
         }
         setsNoMatch = keys.isSet("no_match")
+        listsBuiltInSource = (keys.values?.node["sources"]?.items ?? []).contains {
+            $0["type"]?.text?.lowercased() == BuiltInSourceOptions.name
+        }
     }
 
     /// Whether every request without rules of its own is denied, although no key says so.
@@ -80,7 +90,7 @@ package struct AuthorizationSettings: Sendable {
     func applying(_ changes: JSONValue, types: EntryTypes<SourceSettings>) throws(AccessFailure)
         -> AuthorizationSettings
     {
-        guard changes.members != nil, changes["sources"] == nil, changes["match_dollar"] == nil else {
+        guard changes.members != nil, ["sources", "match_dollar", "allow_remote_sys"].allSatisfy({ changes[$0] == nil }) else {
             throw AccessFailure("the settings must be an object with no_match, deny_action and cache")
         }
         var context = ReadContext(path: ["authorization"])
@@ -92,6 +102,7 @@ package struct AuthorizationSettings: Sendable {
         if changes["no_match"] == nil { changed.noMatch = noMatch }
         changed.sources = sources
         changed.matchesDollar = matchesDollar
+        changed.allowsRemoteSystem = allowsRemoteSystem
         return changed
     }
 }

@@ -113,7 +113,8 @@ struct ChainBuilder: Sendable {
         apiSources = runningSources
         var authorization = settings.authorization
         do throws(AccessFailure) {
-            if let changes = definitions.settings {
+            if var changes = definitions.settings {
+                if authorization.isConfigured, definitions.implied.contains(.noMatch) { changes["no_match"] = nil }
                 authorization = try authorization.applying(changes, types: catalogue.sources)
             }
         } catch {
@@ -122,6 +123,11 @@ struct ChainBuilder: Sendable {
             resources.lines.warning(
                 "The API's authorization settings cannot be read, so no_match is deny.", metadata: ["error": "\(error)"]
             )
+        }
+        if !authorization.isConfigured, !sources.isEmpty {
+            resources.lines.warning(
+                "The stored authorizers have no no_match, so all that they do not deny is allowed; set it to deny.",
+                metadata: [:])
         }
         // Without the API's changes, loading the configuration has reported it.
         if !definitions.isEmpty, authorization.noMatch == .allow,

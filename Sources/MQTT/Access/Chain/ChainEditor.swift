@@ -45,6 +45,9 @@ package struct ChainEditor: Sendable {
         let definition = try withSecrets(definition, of: nil)
         let id = try validate(definition, mayReadFiles: mayReadFiles)
         let change: ChainTable.Change = { definitions throws(AccessFailure) in
+            if id == BuiltInSourceOptions.name, definitions.implied.remove(.builtInSource) != nil {
+                definitions.entries[kind]?.removeAll { $0.id == id }
+            }
             guard !entries(of: definitions).contains(where: { $0.id == id }) else {
                 throw AccessFailure("the \(noun) \(id) already exists", .alreadyExists)
             }
@@ -68,6 +71,7 @@ package struct ChainEditor: Sendable {
         return { definitions throws(AccessFailure) in
             let index = try index(of: id, in: definitions)
             definitions.entries[kind]?[index].definition = definition
+            if id == BuiltInSourceOptions.name { definitions.implied.remove(.builtInSource) }
         }
     }
 

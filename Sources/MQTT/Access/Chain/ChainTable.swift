@@ -15,6 +15,15 @@ package struct ChainDefinitions: Sendable, Equatable {
     var entries: [ChainKind: [Entry]] = [:]
     /// Keys of `authorization` that replace the configuration's.
     var settings: JSONValue?
+    /// What the node has added by itself, and so yields to what a user writes later.
+    var implied: Set<Implied> = []
+
+    enum Implied: String, Sendable {
+        /// The `no_match: deny` of ``settings``, which came with the first source.
+        case noMatch = "no_match"
+        /// The source `built_in_database`, which came with its first rule.
+        case builtInSource = "built_in_database"
+    }
 
     var isEmpty: Bool { settings == nil && entries.values.allSatisfy(\.isEmpty) }
 
@@ -29,6 +38,7 @@ package struct ChainDefinitions: Sendable, Equatable {
     fileprivate var json: JSONValue {
         var json: JSONValue = [:]
         json["settings"] = settings
+        if !implied.isEmpty { json["implied"] = .array(implied.map(\.rawValue).sorted().map(JSONValue.string)) }
         for (kind, entries) in entries {
             json[kind.rawValue] = .array(
                 entries.map {
@@ -46,6 +56,7 @@ extension ChainDefinitions {
     init?(_ json: JSONValue?) {
         guard let json, json.members != nil else { return nil }
         settings = json["settings"]
+        implied = Set((json["implied"]?.items ?? []).compactMap { $0.string.flatMap(Implied.init(rawValue:)) })
         for kind in ChainKind.allCases {
             guard let list = json[kind.rawValue] else { continue }
             guard let items = list.items else { return nil }
