@@ -70,7 +70,7 @@ package final class AuthenticationChain: Sendable {
                 done(.refused(refusal))
             case .allow(let grant):
                 links[index].counts.count(true)
-                let username = grant.replacesUsername ? grant.owner : request.username
+                let username = grant.dropsUsername ? nil : grant.replacesUsername ? grant.owner : request.username
                 // Tokens that name nobody are one nobody's.
                 let owner = grant.owner ?? (grant.replacesUsername ? "" : request.username)
                 done(

@@ -9,6 +9,8 @@ package struct Grant: Sendable {
     package var owner: String?
     /// There was no user name, or it was a secret: the owner replaces it.
     package var replacesUsername: Bool
+    /// Nothing proves the user name that the client has sent, so it gets none.
+    package var dropsUsername = false
     var attributes = ClientAttributes()
 
     package init(isSuperuser: Bool = false, owner: String? = nil, replacesUsername: Bool = false) {

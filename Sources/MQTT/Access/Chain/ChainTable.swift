@@ -40,13 +40,7 @@ package struct ChainDefinitions: Sendable, Equatable {
         json["settings"] = settings
         if !implied.isEmpty { json["implied"] = .array(implied.map(\.rawValue).sorted().map(JSONValue.string)) }
         for (kind, entries) in entries {
-            json[kind.rawValue] = .array(
-                entries.map {
-                    [
-                        "id": .string($0.id), "definition": $0.definition,
-                        "position": $0.position.map(JSONValue.integer) ?? .null,
-                    ]
-                })
+            json[kind.rawValue] = .array(entries.map(\.json))
         }
         return json
     }
@@ -62,11 +56,36 @@ extension ChainDefinitions {
             guard let items = list.items else { return nil }
             entries[kind] = []
             for item in items {
-                guard let id = item["id"]?.string, let definition = item["definition"] else { return nil }
-                let position = item["position"]?.integer.map { max(0, $0) }
-                entries[kind, default: []].append(Entry(id: id, definition: definition, position: position))
+                guard let entry = Entry(stored: item) else { return nil }
+                entries[kind, default: []].append(entry)
             }
         }
+    }
+}
+
+/// A token authenticator's `verify_sub` is stored beside its definition, since versions up to 0.5.0 refuse a key that they
+/// do not know. An entry that they have stored lacks it, and keeps their behaviour.
+extension ChainDefinitions.Entry {
+    private static let verifiesSubject = "verify_sub"
+
+    fileprivate var json: JSONValue {
+        var (json, definition): (JSONValue, JSONValue) = (["id": .string(id)], self.definition)
+        if id == "jwt" {
+            json[Self.verifiesSubject] = definition[Self.verifiesSubject] ?? .boolean(true)
+            definition[Self.verifiesSubject] = nil
+        }
+        json["definition"] = definition
+        json["position"] = position.map(JSONValue.integer) ?? .null
+        return json
+    }
+
+    fileprivate init?(stored item: JSONValue) {
+        guard let id = item["id"]?.string, var definition = item["definition"] else { return nil }
+        if id == "jwt", definition[Self.verifiesSubject] == nil {
+            let value = item[Self.verifiesSubject] ?? .boolean(false)
+            if value != .boolean(true) { definition[Self.verifiesSubject] = value }
+        }
+        self.init(id: id, definition: definition, position: item["position"]?.integer.map { max(0, $0) })
     }
 }
 

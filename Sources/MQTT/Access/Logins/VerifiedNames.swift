@@ -2,12 +2,15 @@
 package struct VerifiedNames {
     let clientID: Bool
     let username: Bool
+    /// Whether a client may be left without a user name, so that `use_username_as_clientid` does not replace its id.
+    let mayLackUsername: Bool
     /// The setting that makes it verify the other name, which replaces `NAME` in it; nil if it has none.
     let setting: String?
 
-    package init(clientID: Bool = false, username: Bool, setting: String? = nil) {
+    package init(clientID: Bool = false, username: Bool, mayLackUsername: Bool = false, setting: String? = nil) {
         self.clientID = clientID
         self.username = username
+        self.mayLackUsername = mayLackUsername
         self.setting = setting
     }
 

@@ -33,7 +33,8 @@ final class TokenAuthenticator: Authenticator {
             let claimed = AccessTemplate.placeholders(in: token.claims.map(\.value))
             return VerifiedNames(
                 clientID: claimed.contains(.clientID),
-                username: token.place == .username || claimed.contains(.username),
+                username: token.place == .username || token.bindsUsername || claimed.contains(.username),
+                mayLackUsername: token.bindsUsername,
                 setting: #"verify_claims: {sub: "${NAME}"}"#)
         }
 
@@ -47,11 +48,13 @@ final class TokenAuthenticator: Authenticator {
     private let settings: TokenSettings
     private let source: TokenKeySource
     private let claims: [(name: String, value: AccessTemplate)]
+    private let bindsUsername: Bool
     private let lines: LogThrottle
 
     private init(_ settings: TokenSettings, lines: LogThrottle) throws(AccessFailure) {
         self.settings = settings
         self.lines = lines
+        bindsUsername = settings.bindsUsername
         var claims: [(name: String, value: AccessTemplate)] = []
         do throws(AccessRuleError) {
             for (name, value) in settings.claims { claims.append((name, try AccessTemplate(value))) }
@@ -92,7 +95,22 @@ final class TokenAuthenticator: Authenticator {
         guard keys.verifies(token) else { return .ignore(sawCredentials: true) }
         guard token.isInTime(now: unixSeconds()) else { return .deny(.expiredToken) }
         guard claimsHold(token, request) else { return .deny(.invalidToken) }
-        do throws(AccessFailure) { return .allow(try grant(token, username: request.username)) } catch {
+        do throws(AccessFailure) {
+            var grant = try self.grant(token, username: request.username)
+            guard bindsUsername, !request.isUsernameCertified else { return .allow(grant) }
+            guard let subject = try token.subject else {
+                grant.dropsUsername = true
+                return .allow(grant)
+            }
+            guard request.username.map({ $0.bytes == subject.bytes }) ?? true else {
+                lines.warning(
+                    "A token's sub is not its client's user name; verify_sub: false accepts that.",
+                    metadata: ["client.id": "\(request.clientID.escaped)", "token.sub": "\(subject.bounded)"])
+                return .deny(.invalidToken)
+            }
+            grant.replacesUsername = true
+            return .allow(grant)
+        } catch {
             lines.warning(
                 "A correctly signed token has an invalid claim.",
                 metadata: ["client.id": "\(request.clientID.escaped)", "error": "\(error.description.escaped)"])

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 
 /// The keys of the authenticator `jwt`.
@@ -23,6 +24,7 @@ struct TokenSettings: Sendable {
     var headers: [(name: String, value: String)]
     /// Claim → text with placeholders.
     var claims: [(name: String, value: String)]
+    var verifiesSubject: Bool
     var aclClaim: String
     var disconnectsAfterExpiry: Bool
     var tls: ClientTLSSettings
@@ -63,6 +65,9 @@ struct TokenSettings: Sendable {
             "verify_claims", Self.claimsType, default: [],
             doc: "Claims and their required values; placeholders are allowed."
         ).map { ($0.name, $0.value) }
+        verifiesSubject = keys.declare(
+            "verify_sub", .bool, default: true, emqx: .absent,
+            doc: "Whether the user name must be the token's `sub`, unless `verify_claims` checks one of the two.")
         aclClaim = keys.declare("acl_claim_name", .nonEmptyString, default: "acl", doc: "The claim with the rules.")
         disconnectsAfterExpiry = keys.declare(
             "disconnect_after_expire", .bool, default: true,
@@ -85,6 +90,12 @@ struct TokenSettings: Sendable {
                     values.problem(.missingKey, "algorithm public-key needs \"public_key\"", at: algorithm))
             }
         }
+    }
+
+    /// Whether the token's `sub` decides the user name of a client that sends the token as its password.
+    var bindsUsername: Bool {
+        verifiesSubject && place == .password && !claims.contains { $0.name == "sub" }
+            && !AccessTemplate.placeholders(in: claims.map(\.value)).contains(.username)
     }
 
     /// A mapping, or a list of `{name, value}`. [EMQX jwt: verify_claims]
