@@ -8,6 +8,15 @@ extension BrokerConfiguration {
         storedAccess(environment).identityWarnings
     }
 
+    /// Reports the rules of the configuration that grant access by a name that no login verifies.
+    func checkNames(in root: YAMLNode, _ environment: Environment, _ context: inout ReadContext) {
+        guard let sources = root.at("authorization", "sources") else { return }
+        for error in storedAccess(environment).identityErrors.prefix(10) {
+            let node = sources.items?.first { $0["type"]?.text == error.source }?["type"] ?? sources
+            context.report(node.problem(.unverifiedName, error.message, hint: IdentityWarning.waiver, showsSource: false))
+        }
+    }
+
     /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
     ///
     /// Where its authenticator can come from the API or from the cluster, the node starts, and the listener refuses all

@@ -125,6 +125,7 @@ extension BrokerConfiguration {
             context.report(file.node.problem(.unreadableFile, "the file \(file.path) cannot be read"))
         }
         configuration.checkLogins(environment, &context)
+        configuration.checkNames(in: root, environment, &context)
         if configuration.access.authorization.deniesAllByDefault, !configuration.access.grantsRules,
             let node = root["authorization"]
         {

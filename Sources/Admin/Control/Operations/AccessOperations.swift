@@ -267,6 +267,7 @@ package enum AccessOperations {
         let changes = try request.lists.flatMap { list -> [BuiltInRules.Change] in
             let subject = try subject(of: list)
             let rules = try submitted(list)
+            try plane.access.access.verifyNames(in: list.rules, for: subject, replacesList: request.mode != .append)
             return switch request.mode {
             case .append: rules.map { .add($0, subject) }
             case .create: [.create(rules, subject)]
@@ -283,6 +284,7 @@ package enum AccessOperations {
         "acl.prepend", audit: { "\($0.kind) \($0.name)" }
     ) { plane, _, list in
         let rules = try submitted(list)
+        try plane.access.access.verifyNames(in: list.rules, for: subject(of: list), replacesList: false)
         try plane.access.editRules(of: subject(of: list)) { $0 = rules + $0 }
         return try activate([list], areFirst: true, plane)
     }

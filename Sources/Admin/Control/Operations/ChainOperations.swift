@@ -83,7 +83,7 @@ package enum ChainOperations {
             } else {
                 try editor.create(request.definition, mayReadFiles: caller.hasHostAccess)
             }
-        try plane.access.change(chains: change)
+        try plane.access.change(chains: plane.access.access.verifyingNames(change))
         return json(try editor.entry(id), request.entry.kind)
     }
 

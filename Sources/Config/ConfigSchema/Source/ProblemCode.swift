@@ -106,6 +106,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let openListener = ProblemCode("SEC003")
     /// A client certificate that is not valid, or expires soon.
     package static let certificateDate = ProblemCode("SEC004")
+    /// An access rule that trusts a name that no login verifies.
+    package static let unverifiedName = ProblemCode("SEC005")
 
     /// A test that says nothing the runner can check.
     package static let badTest = ProblemCode("TEST001")
@@ -171,6 +173,7 @@ extension ProblemCode {
         (.unverifiedPeer, "A peer that is not verified."),
         (.openListener, "A listener beyond loopback that has neither an authenticator nor `allow_anonymous`."),
         (.certificateDate, "A client certificate has expired, expires within two weeks, or is not valid yet."),
+        (.unverifiedName, "An access rule grants access by a client id or user name that no login verifies."),
         (.badTest, "A test with nothing that the runner can check."),
         (.failedTest, "A test whose result differs from the expected one."),
     ]

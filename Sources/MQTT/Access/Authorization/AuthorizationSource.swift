@@ -5,6 +5,9 @@ package enum AuthorizationSource: Sendable {
     case file(AccessRules)
     case builtIn(BuiltInRules)
     case remote(any RemoteAuthorizer)
+
+    /// Nil unless it is an access list.
+    var rules: AccessRules? { if case .file(let rules) = self { rules } else { nil } }
 }
 
 package enum RemoteOpinion: Sendable {

@@ -154,6 +154,27 @@ package final class AccessControl: Sendable {
         }
     }
 
+    /// The change, which fails if more rules would trust an unverified name after it.
+    package func verifyingNames(_ change: @escaping ChainTable.Change) -> ChainTable.Change {
+        { [self] definitions throws(AccessFailure) in
+            let earlier = StoredAccessControl(settings, definitions: definitions).identityErrors(with: rules)
+            try change(&definitions)
+            try IdentityWarning.refuse(
+                StoredAccessControl(settings, definitions: definitions).identityErrors(with: rules), beyond: earlier)
+        }
+    }
+
+    /// Refuses built-in rules that trust an unverified name.
+    /// - Parameter replacesList: whether they replace the subject's list, whose own such rules may come back in them.
+    package func verifyNames(in drafts: [JSONValue], for subject: BuiltInRules.Subject, replacesList: Bool)
+        throws(AccessFailure)
+    {
+        guard !settings.allowsUnverifiedNames else { return }
+        let check = identityCheck
+        try IdentityWarning.refuse(
+            check.warnings(drafts: drafts, for: subject), beyond: replacesList ? check.warnings(rules, for: subject) : [])
+    }
+
     /// Activates the entries of the ``chainTable``.
     package func activateChains() { builder.withLock { activate(&$0) } }
 
@@ -167,8 +188,9 @@ package final class AccessControl: Sendable {
                 problems.append("\(error)")
             }
         }
+        let check = settings.allowsUnverifiedNames ? nil : identityCheck
         builder.withLock { builder in
-            do throws(AccessFailure) { try builder.reloadAccessLists(chainTable.definitions) } catch {
+            do throws(AccessFailure) { try builder.reloadAccessLists(chainTable.definitions, check: check) } catch {
                 problems.append("\(error)")
             }
             activate(&builder)

@@ -4,6 +4,8 @@ package import ConfigSchema
 package struct AccessSettings: Sendable {
     /// Whether unauthenticated clients may connect from other machines.
     package var allowsAnonymous: Bool
+    /// Whether new access rules may trust a client id or a user name that no login verifies.
+    let allowsUnverifiedNames: Bool
     /// The enabled ones, in the order in which they are asked.
     package var authenticators: [AuthenticatorSettings]
     package var authorization: AuthorizationSettings
@@ -43,6 +45,9 @@ package struct AccessSettings: Sendable {
         allowsAnonymous = root.declare(
             "allow_anonymous", .bool, default: false, emqx: .absent,
             doc: "Whether listeners that other machines can reach may accept unauthenticated clients.")
+        allowsUnverifiedNames = root.declare(
+            "allow_unverified_names", .bool, default: false, emqx: .absent,
+            doc: "Whether an access rule may grant access by a client id or user name that no login verifies.")
         authenticators = catalogue.authenticators.list(
             root, doc: "Authenticators, tried in this order. [EMQX authentication]")
         listsAuthenticators = root.values?.node["authentication"]?.items?.isEmpty == false

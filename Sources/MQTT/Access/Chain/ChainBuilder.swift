@@ -76,10 +76,16 @@ struct ChainBuilder: Sendable {
     }
 
     /// Reads the access lists again, all or none.
-    mutating func reloadAccessLists(_ definitions: ChainDefinitions) throws(AccessFailure) {
+    /// - Parameter check: nil if the lists may gain rules that trust an unverified name.
+    mutating func reloadAccessLists(_ definitions: ChainDefinitions, check: IdentityCheck?) throws(AccessFailure) {
         func reloaded(_ link: SourceLink, _ settings: SourceSettings?) throws(AccessFailure) -> SourceLink {
-            guard let options = settings?.options as? FileSourceOptions else { return link }
-            return SourceLink(id: link.id, try options.make(resources), counts: link.counts)
+            guard let settings, let options = settings.options as? FileSourceOptions else { return link }
+            let source = try options.make(resources)
+            if let check {
+                try IdentityWarning.refuse(
+                    check.warnings(settings, rules: source.rules), beyond: check.warnings(settings, rules: link.instance.rules))
+            }
+            return SourceLink(id: link.id, source, counts: link.counts)
         }
         var changed = self
         for (index, source) in settings.authorization.sources.enumerated() {
@@ -148,10 +154,7 @@ struct ChainBuilder: Sendable {
             listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),
             authenticators: authenticators.compactMap(\.settings)
                 + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value),
-            sources: sources.compactMap { source in
-                let rules: AccessRules? = if case .file(let rules) = source.link.instance { rules } else { nil }
-                return source.settings.map { ($0, rules) }
-            }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions), compared: compared)
+            sources: sources.compactMap { source in source.settings.map { ($0, source.link.instance.rules) } }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions), compared: compared)
     }
 
     /// Nil for a disabled entry.

@@ -37,6 +37,17 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
             + "bind the \(noun) to the login with \(settings.joined(separator: " or "))"
     }
 
+    /// The next step for a user who cannot follow the ``advice``.
+    package static let waiver = "to accept that risk, write \"allow_unverified_names: true\" in the configuration"
+
+    /// Refuses a change that adds warnings. Those that were there before belong to stored rules, which keep working.
+    static func refuse(_ warnings: [Self], beyond earlier: [Self]) throws(AccessFailure) {
+        guard warnings.count > earlier.count else { return }
+        let known = Set(earlier.map(\.place))
+        let added = warnings.first { !known.contains($0.place) } ?? warnings[0]
+        throw AccessFailure("\(added)\nNext: do that, or \(waiver)")
+    }
+
     init(_ unbound: UnboundName, source: String, place: String, rule: Int? = nil) {
         self.source = source
         self.place = place

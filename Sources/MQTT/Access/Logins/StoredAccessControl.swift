@@ -27,6 +27,14 @@ package struct StoredAccessControl {
         }
     }
 
+    /// Reads the node's own files.
+    init(_ settings: AccessSettings, definitions: ChainDefinitions) {
+        self.settings = settings
+        self.definitions = definitions
+        dataDirectory = ""
+        readFile = { try? SecretFile.read($0) }
+    }
+
     /// Whether the API has created authenticators here, even if they were deleted since, or whether that is unknown.
     package var mayUseAPIAuthenticators: Bool { definitions.map { $0.entries[.authentication] != nil } ?? true }
 
@@ -43,18 +51,43 @@ package struct StoredAccessControl {
 
     /// A source that cannot be read grants nothing, so it has no warning; starting the node reports it.
     package var identityWarnings: [IdentityWarning] {
-        let sources = (definitions ?? ChainDefinitions()).merged(.authorization, with: settings.authorization.sources) {
-            try? settings.catalogue.sources.read($0.definition).settings
-        }
         let check = IdentityCheck(settings.names, logins: logins)
         return check.mountpointWarnings
             + sources.flatMap { source -> [IdentityWarning] in
-                guard source.options is BuiltInSourceOptions else {
-                    return check.warnings(
-                        source, rules: try? (source.options as? FileSourceOptions)?.read { readFile($0) })
-                }
+                guard source.options is BuiltInSourceOptions else { return warnings(of: source, check) }
                 return builtInRules.map(check.warnings) ?? []
             }
+    }
+
+    /// The warnings about the configuration's own sources that are errors.
+    package var identityErrors: [IdentityWarning] { identityErrors(in: settings.authorization.sources) }
+
+    /// The same for all sources and the built-in rules.
+    func identityErrors(with rules: BuiltInRules) -> [IdentityWarning] {
+        guard !settings.allowsUnverifiedNames else { return [] }
+        return identityErrors(in: sources) + IdentityCheck(settings.names, logins: logins).warnings(rules)
+    }
+
+    /// The rules of a service or a database are unknown. They must grant access unless `no_match` allows, and a listener
+    /// that is open only to this machine does not count for them.
+    private func identityErrors(in sources: [SourceSettings]) -> [IdentityWarning] {
+        guard !settings.allowsUnverifiedNames else { return [] }
+        let mayOnlyDeny = settings.authorization.noMatch == .allow || definitions?.settings?["no_match"] == "allow"
+        let logins = self.logins
+        return sources.flatMap { source -> [IdentityWarning] in
+            let counted = source.options.lookup == nil ? logins : mayOnlyDeny ? [] : logins.filter { !$0.isLocalOnly }
+            return warnings(of: source, IdentityCheck(settings.names, logins: counted))
+        }
+    }
+
+    private var sources: [SourceSettings] {
+        (definitions ?? ChainDefinitions()).merged(.authorization, with: settings.authorization.sources) {
+            try? settings.catalogue.sources.read($0.definition).settings
+        }
+    }
+
+    private func warnings(of source: SourceSettings, _ check: IdentityCheck) -> [IdentityWarning] {
+        check.warnings(source, rules: try? (source.options as? FileSourceOptions)?.read { readFile($0) })
     }
 
     private var builtInRules: BuiltInRules? {

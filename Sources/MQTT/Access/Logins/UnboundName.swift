@@ -11,15 +11,15 @@ struct UnboundName: Sendable {
     /// The name, and the attributes that are computed from it.
     let placeholders: Set<AccessTemplate.Placeholder>
 
-    /// Nil if every listener binds it. A listener that accepts every client is shown as open, so it does not count for the
-    /// user name.
+    /// Nil if every listener binds it. A listener that is open only to this machine does not count for the user name,
+    /// which its first authenticator will verify.
     init?(_ name: IdentityWarning.Name, _ names: ClientNames, logins: [ListenerLogin]) {
-        let unbound = logins.filter { (name == .clientID || $0.state != .open) && !Self.binds(name, $0, names) }
+        let unbound = logins.filter { (name == .clientID || !$0.isLocalOnly) && !Self.binds(name, $0, names) }
         guard !unbound.isEmpty else { return nil }
         self.name = name
         listeners = unbound.map(\.listener.id)
         needsLogin = unbound.contains { $0.state == .open }
-        isOtherBound = unbound.allSatisfy { $0.state == .open || Self.binds(name.other, $0, names) }
+        isOtherBound = unbound.allSatisfy { $0.isLocalOnly || Self.binds(name.other, $0, names) }
         settings = unbound.flatMap { Self.settings(binding: name, $0, names) }.reduce(into: []) {
             if !$0.contains($1) { $0.append($1) }
         }
