@@ -212,7 +212,8 @@ final class Authorizer {
     func deniedSubscriptions(
         _ packet: SubscribePacket, session: Session, connection: Connection, claim: (String) -> String?
     ) throws(ProtocolViolation) -> [Int: ReasonCode]? {
-        guard rules.watchesAccess || packet.subscriptions.contains(where: { $0.filter.utf8.contains(UInt8(ascii: "$")) })
+        guard
+            rules.watchesAccess || packet.subscriptions.contains(where: { $0.filter.utf8.contains(UInt8(ascii: "$")) })
         else { return [:] }
         var denied: [Int: ReasonCode] = [:]
         var found: [(index: Int, filter: String, qos: UInt8, decision: AccessDecision)] = []

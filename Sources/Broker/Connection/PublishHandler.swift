@@ -143,11 +143,12 @@ final class PublishHandler {
                 guard case .topic(let resolved, let dueAt) = resolution else {
                     return refuseTopic(packet, topic: mounted, session, connection)
                 }
-                if packet.isRetained, publisher.access != nil,
-                    resolved.baseAddress != topics.authorizedTopic(mounted).baseAddress
-                {
+                let isRewritten = resolved.baseAddress != topics.authorizedTopic(mounted).baseAddress
+                if publisher.access != nil, dueAt != nil || packet.isRetained && isRewritten {
                     session.publisher = Publisher(
-                        publisher, claim: .init(topic: Array(authorizing), qos: packet.qos.rawValue))
+                        publisher,
+                        claim: .init(topic: Array(authorizing), qos: packet.qos.rawValue, isRetained: packet.isRetained)
+                    )
                 }
                 defer { session.publisher = publisher }
                 try publish(packet, topic: resolved, authorizing: authorizing, dueAt: dueAt, session, connection)

@@ -1,7 +1,7 @@
 import Access
 import DequeModule
 
-/// Asks remote authorizers about wills, about as many at a time as these handle. Confined to its shard.
+/// Asks remote authorizers about wills or delayed messages, about as many at a time as these handle. Confined to its shard.
 ///
 /// A stop or a network failure ends thousands of connections at once. In an authorizer's own queue, most of their wills would
 /// time out, and so would the packets of connected clients.

@@ -37,6 +37,8 @@ enum MessageDropReason: Int, CaseIterable {
     /// A declaration or a validation has refused its payload.
     case validationFailed
     case transformationFailed
+    /// The sender of a delayed message has lost the right to publish it.
+    case notAuthorized
     // Always 0. Their counters are part of the released interface.
     case nodeQueueFull, nodeRemoved
 
@@ -49,6 +51,7 @@ enum MessageDropReason: Int, CaseIterable {
         case .nodeDown: "node_down"
         case .validationFailed: "validation_failed"
         case .transformationFailed: "transformation_failed"
+        case .notAuthorized: "not_authorized"
         case .nodeQueueFull: "node_queue_full"
         case .nodeRemoved: "node_removed"
         }

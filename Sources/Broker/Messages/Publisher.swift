@@ -22,7 +22,8 @@ final class Publisher: @unchecked Sendable {
     let ruleID: String?
     /// What the client may is looked up by; nil without access control.
     let access: ClientAccess?
-    /// What the client had the right for, if `rewrite` or a transformation has changed it; only for a retained message.
+    /// The request that the client had the right for. A delayed message has it, and so has a retained message that `rewrite`
+    /// or a transformation has changed.
     let claim: Claim?
     /// Uptime in nanoseconds since when its client has not been connected to another node; `max` if that is unknown.
     let presentSince: Int64

@@ -13,6 +13,14 @@ final class DelayedPublisher {
         init(_ obstacle: PublishAdmission.Obstacle) { self.obstacle = obstacle }
     }
 
+    private enum Outcome {
+        /// It was published, dropped or deleted.
+        case left
+        case blocked(PublishAdmission.Obstacle)
+        /// It has no access decision yet, and will be offered again.
+        case undecided
+    }
+
     private let context: ShardContext
     private let store: DelayedStore
     private let registry: ClientRegistry
@@ -23,6 +31,7 @@ final class DelayedPublisher {
     private let drops: DropReporter
     private let scheduler: TaskScheduler
     private let recorder: (any DelayedRecording)?
+    private let rights: DelayedRights
     private var held = HeldMessages()
     private var lines: [Line] = []
 
@@ -41,6 +50,7 @@ final class DelayedPublisher {
         self.drops = drops
         self.scheduler = scheduler
         self.recorder = recorder
+        rights = DelayedRights(access: access, scheduler: scheduler, context: context)
     }
 
     /// What one tick publishes.
@@ -52,14 +62,20 @@ final class DelayedPublisher {
     /// Always use the same shard, so that the messages stay in order.
     func publishDue() {
         guard admission.obstacle(to: .init(isStored: true, needsWritableStorage: true)) == nil else { return }
+        rights.timerTick()
         let due = store.takeDue(now: context.wall, most: batchLimits.messages, bytes: batchLimits.bytes)
         guard !due.isEmpty else { return }
         pipeline.publishEvents()
         for delayed in due {
             let entry = HeldMessages.Entry(delayed.message)
-            if held.precedes(entry) {
+            guard !held.precedes(entry) else {
                 held.append(entry)
-            } else if let obstacle = release(delayed) {
+                continue
+            }
+            switch release(delayed, entry) {
+            case .left: break
+            case .undecided: held.append(entry)
+            case .blocked(let obstacle):
                 held.append(entry)
                 add(entry, toLineOf: obstacle)
             }
@@ -90,24 +106,36 @@ final class DelayedPublisher {
             left.messages -= 1
             // It may have been deleted meanwhile, or have gone to another node.
             let delayed = store.message(entry.id)
-            guard let obstacle = delayed.flatMap(release) else {
+            switch delayed.map({ release($0, entry) }) ?? .left {
+            case .undecided: break
+            case .left:
                 left.bytes -= delayed?.message.byteCount ?? 0
+                rights.forget(entry.id)
                 line.freed += held.remove(entry)
-                continue
-            }
-            if hasWaited, obstacle == line.obstacle {
+            case .blocked(let obstacle) where hasWaited && obstacle == line.obstacle:
                 line.waiting.prepend(entry)
                 return wait(line)
+            case .blocked(let obstacle): add(entry, toLineOf: obstacle)
             }
-            add(entry, toLineOf: obstacle)
         }
         scheduler.resume { self.resume(line) }
     }
 
-    /// Publishes a due message and deletes it.
-    /// - Returns: what it has to wait for instead.
-    private func release(_ delayed: DelayedMessage) -> PublishAdmission.Obstacle? {
+    /// Publishes or drops a due message and deletes it, unless it has to wait.
+    private func release(_ delayed: DelayedMessage, _ entry: HeldMessages.Entry) -> Outcome {
         let message = delayed.message
+        var drop: MessageDropReason?
+        // [MQTT-3.3.2-5]
+        if message.traits.expiresAt <= context.wall {
+            drop = .expired
+        } else if let access, message.isPublisherBanned(by: access, wall: context.wall) {
+            drop = .banned
+        } else {
+            // Every message needs writable storage, so that line gives it a turn as soon as it may have one.
+            let retry = { self.add(entry, toLineOf: .unwritableStorage) }
+            guard let isAllowed = rights.isAllowed(message, retry: retry) else { return .undecided }
+            if !isAllowed { drop = .notAuthorized }
+        }
         let view = message.view
         var demand = admission.demand(
             of: routes.route(for: view.topic).takeUnretainedValue(), topic: view.topic, qos: view.traits.qos,
@@ -116,29 +144,27 @@ final class DelayedPublisher {
         demand.isStored = true
         demand.needsWritableStorage = true
         let producer = PublishAdmission.Producer(demand.rules)
-        if let obstacle = admission.obstacle(to: demand, of: producer) { return obstacle }
-        guard store.remove(view.id) != nil else { return nil }
+        if let obstacle = admission.obstacle(to: demand, of: producer) { return .blocked(obstacle) }
+        guard store.remove(view.id) != nil else { return .left }
         guard let recorder else {
-            publish(message, as: producer)
-            return nil
+            publish(message, as: producer, unless: drop)
+            return .left
         }
-        if recorder.takeDelayed(view.id, publish: { publish(message, as: producer) }) { return nil }
+        if recorder.takeDelayed(view.id, publish: { publish(message, as: producer, unless: drop) }) { return .left }
         store.putBack(delayed)
-        return .unwritableStorage
+        return .blocked(.unwritableStorage)
     }
 
     /// - Returns: nil if the message is dropped.
     @discardableResult
-    private func publish(_ message: Message, as producer: PublishAdmission.Producer?) -> StorageEffect? {
-        // [MQTT-3.3.2-5]
-        if message.traits.expiresAt <= context.wall {
-            drops.dropped(message, reason: .expired)
-        } else if let access, message.isPublisherBanned(by: access, wall: context.wall) {
-            drops.dropped(message, reason: .banned)
-        } else {
+    private func publish(_ message: Message, as producer: PublishAdmission.Producer?, unless drop: MessageDropReason?)
+        -> StorageEffect?
+    {
+        guard let drop else {
             return pipeline.publish(withCurrentSession(message), origin: .delayed, as: .due, chargedTo: producer)
                 .storage
         }
+        drops.dropped(message, reason: drop)
         return nil
     }
 

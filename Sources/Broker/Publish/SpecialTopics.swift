@@ -156,9 +156,13 @@ final class SpecialTopics: TopicCheck {
             }
             let claim = authorizedTopic(view.topic)
             let unmounted = view.publisher?.access?.unmounted(claim) ?? claim
-            let publisher = view.publisher.map { publisher in
-                view.traits.isRetained && publisher.access != nil && topic.baseAddress != claim.baseAddress
-                    ? Publisher(publisher, claim: .init(topic: Array(unmounted), qos: view.traits.qos)) : publisher
+            var publisher = view.publisher
+            if let client = publisher, client.access != nil,
+                dueAt != nil || view.traits.isRetained && topic.baseAddress != claim.baseAddress
+            {
+                publisher = Publisher(
+                    client,
+                    claim: .init(topic: Array(unmounted), qos: view.traits.qos, isRetained: view.traits.isRetained))
             }
             var changed = view
             changed.topic = topic

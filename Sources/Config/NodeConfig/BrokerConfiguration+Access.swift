@@ -13,7 +13,8 @@ extension BrokerConfiguration {
         guard let sources = root.at("authorization", "sources") else { return }
         for error in storedAccess(environment).identityErrors.prefix(10) {
             let node = sources.items?.first { $0["type"]?.text == error.source }?["type"] ?? sources
-            context.report(node.problem(.unverifiedName, error.message, hint: IdentityWarning.waiver, showsSource: false))
+            context.report(
+                node.problem(.unverifiedName, error.message, hint: IdentityWarning.waiver, showsSource: false))
         }
     }
 

@@ -38,6 +38,7 @@ package final class AccessDeployment: Sendable {
 
     /// Applies what the cluster has committed, and from here on whatever it commits. Call it before the listeners open.
     package func followCluster() {
+        access.awaitsCluster = expectsClusterState
         follower.follow(.tables) { [weak replica] in replica?.take($0) }
         follower.sync { follower.refresh() }
     }

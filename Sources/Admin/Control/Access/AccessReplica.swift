@@ -113,6 +113,7 @@ final class AccessReplica: @unchecked Sendable {
             origin = wasComplete ? Origin(cluster: clusterID, digest: digest) : nil
             clusterID = state.clusterID
             tables = [:]
+            access.awaitsCluster = true
             // The previous cluster had them, and some may have been deleted since.
             completed = origin == nil ? [] : [.users]
         }
@@ -120,6 +121,7 @@ final class AccessReplica: @unchecked Sendable {
         for name in Self.order {
             if let table = state.tables[name], table.entries[[]] != nil { take(name, table) }
         }
+        if tables[.users] != nil { access.awaitsCluster = false }
         complete(access.users, .users) { [access] in
             access.initialData.users.filter { access.users.find($0.id) == nil }.map { .addMissing($0.id, $0.user) }
         }

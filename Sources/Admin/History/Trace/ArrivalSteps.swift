@@ -77,7 +77,7 @@ extension ArchivedMessage {
     }
 
     fileprivate var isDroppedWhileDelayed: Bool {
-        event == "message.dropped" && ["expired", "banned", "deleted"].contains(reason)
+        event == "message.dropped" && ["expired", "banned", "not_authorized", "deleted"].contains(reason)
     }
 
     /// The time in its message's id, which a delay does not change.

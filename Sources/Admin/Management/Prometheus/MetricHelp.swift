@@ -81,6 +81,8 @@ enum MetricHelp {
         "messages.dropped.no_subscribers": "Messages without subscribers",
         "messages.dropped.expired": "Messages that expired while delayed or queued for another node",
         "messages.dropped.banned": "Delayed messages dropped because their publisher was banned",
+        "messages.dropped.not_authorized":
+            "Delayed messages dropped because their publisher lost the right to send them",
         "messages.dropped.deleted": "Delayed messages that an operator deleted",
         "messages.dropped.node_down": "QoS 1 and 2 messages whose only subscribers were on nodes that were down",
         "messages.dropped.node_queue_full": "Messages dropped because the queue for another node was full",

@@ -14,12 +14,14 @@ enum StoredAccess {
         static let hasCertificate: UInt8 = 4
         static let hasCommonName: UInt8 = 8
         static let hasRules: UInt8 = 16
+        static let isLocalUser: UInt8 = 32
     }
 
     static func append(_ access: ClientAccess, to buffer: OutputBuffer) {
         let certificate = access.certificate
         var flags: UInt8 = access.isSuperuser ? Flag.isSuperuser : 0
         if access.isAnonymous { flags |= Flag.isAnonymous }
+        if access.isLocalUser { flags |= Flag.isLocalUser }
         if certificate != nil { flags |= Flag.hasCertificate }
         if certificate?.commonName != nil { flags |= Flag.hasCommonName }
         if access.ownRules != nil { flags |= Flag.hasRules }
@@ -64,6 +66,7 @@ enum StoredAccess {
         return ClientAccess(
             clientID: clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isSuperuser: flags & Flag.isSuperuser != 0,
-            isAnonymous: flags & Flag.isAnonymous != 0, ownRules: rules, owner: owner)
+            isAnonymous: flags & Flag.isAnonymous != 0, isLocalUser: flags & Flag.isLocalUser != 0, ownRules: rules,
+            owner: owner)
     }
 }

@@ -78,7 +78,8 @@ package final class AuthenticationChain: Sendable {
                         ClientAccess(
                             clientID: request.clientID, username: username, peerHost: request.peerHost,
                             listenerID: request.listenerID, certificate: request.certificate,
-                            isSuperuser: grant.isSuperuser, ownRules: grant.rules, expiry: grant.expiry,
+                            isSuperuser: grant.isSuperuser, isLocalUser: grant.isLocalUser, ownRules: grant.rules,
+                            expiry: grant.expiry,
                             owner: owner, attributes: request.attributes.overridden(by: grant.attributes))))
             }
         }

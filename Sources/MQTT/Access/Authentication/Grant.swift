@@ -3,6 +3,8 @@ package import JSONTree
 /// What an authenticator that lets a client in says of it.
 package struct Grant: Sendable {
     var isSuperuser: Bool
+    /// See ``ClientAccess/isLocalUser``.
+    var isLocalUser = false
     var rules: AccessRules?
     package var expiry: Expiry?
     /// Who the session belongs to; nil for the user name.

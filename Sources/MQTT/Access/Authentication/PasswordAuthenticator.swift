@@ -150,7 +150,9 @@ final class PasswordAuthenticator: Authenticator {
             // That may have taken seconds, in which the user was removed or got another password.
             find(id)?.hash == user.hash
         else { return .deny(.badCredentials) }
-        return .allow(Grant(isSuperuser: user.isSuperuser, owner: id))
+        var grant = Grant(isSuperuser: user.isSuperuser, owner: id)
+        grant.isLocalUser = true
+        return .allow(grant)
     }
 
     /// What a user that there is not is compared with, so that its refusal takes as long as another's: hashes are made as whoever wrote
@@ -162,7 +164,7 @@ final class PasswordAuthenticator: Authenticator {
         }
     }
 
-    private func find(_ id: String) -> UserRecord? {
+    func find(_ id: String) -> UserRecord? {
         switch users {
         case .store(let store): store.find(id)
         case .file: file.withLock { $0.users[id.bytes] }

@@ -90,7 +90,9 @@ package struct AuthorizationSettings: Sendable {
     func applying(_ changes: JSONValue, types: EntryTypes<SourceSettings>) throws(AccessFailure)
         -> AuthorizationSettings
     {
-        guard changes.members != nil, ["sources", "match_dollar", "allow_remote_sys"].allSatisfy({ changes[$0] == nil }) else {
+        guard changes.members != nil,
+            ["sources", "match_dollar", "allow_remote_sys"].allSatisfy({ changes[$0] == nil })
+        else {
             throw AccessFailure("the settings must be an object with no_match, deny_action and cache")
         }
         var context = ReadContext(path: ["authorization"])

@@ -22,6 +22,7 @@ package final class AccessControl: Sendable {
     private let builder: Mutex<ChainBuilder>
     private let chains: Mutex<ActiveChains>
     private let isAuthorizing: Atomic<Bool>
+    private let isAwaitingCluster = Atomic(false)
     private let generations = Atomic<UInt64>(1)
 
     /// - Parameters:
@@ -72,6 +73,24 @@ package final class AccessControl: Sendable {
     /// Nil for a listener that this node does not have.
     package func login(on listenerID: String) -> ListenerLogin? {
         chains.withLock { $0.logins }.first { $0.listener.id == listenerID }
+    }
+
+    /// A client that logged in earlier, with the rights that its login still gives.
+    /// - Parameter now: seconds since 1970.
+    /// - Returns: nil if its user has been deleted, or if it had no login and its listener requires one.
+    package func current(_ client: ClientAccess, now: Int64) -> ClientAccess? {
+        if client.isAnonymous, let login = login(on: client.listenerID), login.state != .open { return nil }
+        if let expiry = client.expiry, expiry.seconds <= now { return client.expired }
+        guard client.isLocalUser, let id = client.owner else { return client }
+        let listed = active.authenticatorLinks.compactMap { ($0.instance as? PasswordAuthenticator)?.find(id) }
+        guard let user = listed.first ?? users.find(id) else { return nil }
+        return client.isSuperuser && !user.isSuperuser ? client.with(isSuperuser: false) : client
+    }
+
+    /// Whether the node belongs to a cluster whose users and rules it has not received yet.
+    package var awaitsCluster: Bool {
+        get { isAwaitingCluster.load(ordering: .acquiring) }
+        set { isAwaitingCluster.store(newValue, ordering: .releasing) }
     }
 
     // MARK: The built-in users and rules
@@ -172,7 +191,8 @@ package final class AccessControl: Sendable {
         guard !settings.allowsUnverifiedNames else { return }
         let check = identityCheck
         try IdentityWarning.refuse(
-            check.warnings(drafts: drafts, for: subject), beyond: replacesList ? check.warnings(rules, for: subject) : [])
+            check.warnings(drafts: drafts, for: subject),
+            beyond: replacesList ? check.warnings(rules, for: subject) : [])
     }
 
     /// Activates the entries of the ``chainTable``.

@@ -83,7 +83,8 @@ struct ChainBuilder: Sendable {
             let source = try options.make(resources)
             if let check {
                 try IdentityWarning.refuse(
-                    check.warnings(settings, rules: source.rules), beyond: check.warnings(settings, rules: link.instance.rules))
+                    check.warnings(settings, rules: source.rules),
+                    beyond: check.warnings(settings, rules: link.instance.rules))
             }
             return SourceLink(id: link.id, source, counts: link.counts)
         }
@@ -154,7 +155,8 @@ struct ChainBuilder: Sendable {
             listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),
             authenticators: authenticators.compactMap(\.settings)
                 + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value),
-            sources: sources.compactMap { source in source.settings.map { ($0, source.link.instance.rules) } }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions), compared: compared)
+            sources: sources.compactMap { source in source.settings.map { ($0, source.link.instance.rules) } },
+            logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions), compared: compared)
     }
 
     /// Nil for a disabled entry.

@@ -12,6 +12,8 @@ package final class ClientAccess: Sendable {
     package let isSuperuser: Bool
     /// Nobody asked who the client is.
     package let isAnonymous: Bool
+    /// Whether it has logged in as the built-in user or the user of a password file that ``owner`` names.
+    package let isLocalUser: Bool
     /// Rules that came with the client: a token's claim, an HTTP service's answer. Nil for none.
     package let ownRules: AccessRules?
     /// Nil for credentials that do not expire.
@@ -29,7 +31,7 @@ package final class ClientAccess: Sendable {
     package init(
         clientID: String, username: String? = nil, peerHost: String = "", listenerID: String = "",
         certificate: PeerCertificate? = nil, isSuperuser: Bool = false, isAnonymous: Bool = false,
-        ownRules: AccessRules? = nil, expiry: Expiry? = nil, owner: String? = nil,
+        isLocalUser: Bool = false, ownRules: AccessRules? = nil, expiry: Expiry? = nil, owner: String? = nil,
         attributes: ClientAttributes = ClientAttributes(), mountpoint: String = ""
     ) {
         self.clientID = clientID
@@ -39,6 +41,7 @@ package final class ClientAccess: Sendable {
         self.certificate = certificate
         self.isSuperuser = isSuperuser
         self.isAnonymous = isAnonymous
+        self.isLocalUser = isLocalUser
         self.ownRules = ownRules
         self.expiry = expiry
         self.owner = owner
@@ -46,14 +49,16 @@ package final class ClientAccess: Sendable {
         self.mountpoint = mountpoint
     }
 
-    /// The same client under another client identifier, or with another mountpoint or other attributes.
-    package func with(clientID: String? = nil, mountpoint: String? = nil, attributes: ClientAttributes? = nil)
-        -> ClientAccess
-    {
+    /// The same client with the given values replaced.
+    package func with(
+        clientID: String? = nil, isSuperuser: Bool? = nil, mountpoint: String? = nil,
+        attributes: ClientAttributes? = nil, expiry: Expiry? = nil
+    ) -> ClientAccess {
         ClientAccess(
             clientID: clientID ?? self.clientID, username: username, peerHost: peerHost, listenerID: listenerID,
-            certificate: certificate, isSuperuser: isSuperuser, isAnonymous: isAnonymous, ownRules: ownRules,
-            expiry: expiry, owner: owner, attributes: attributes ?? self.attributes,
+            certificate: certificate, isSuperuser: isSuperuser ?? self.isSuperuser, isAnonymous: isAnonymous,
+            isLocalUser: isLocalUser, ownRules: ownRules, expiry: expiry ?? self.expiry, owner: owner,
+            attributes: attributes ?? self.attributes,
             mountpoint: mountpoint ?? self.mountpoint)
     }
 

@@ -36,7 +36,8 @@ struct UnboundName: Sendable {
     }
 
     private static func binds(_ name: IdentityWarning.Name, _ verified: VerifiedNames, _ names: ClientNames) -> Bool {
-        verified.contains(name) || names.usesUsernameAsClientID && verified.contains(name.other) && !verified.mayLackUsername
+        verified.contains(name)
+            || names.usesUsernameAsClientID && verified.contains(name.other) && !verified.mayLackUsername
     }
 
     private static func settings(binding name: IdentityWarning.Name, _ login: ListenerLogin, _ names: ClientNames)
@@ -47,7 +48,9 @@ struct UnboundName: Sendable {
             ? [PasswordAuthenticator.UserID.username.verifiedNames]
             : login.authenticators.map(\.options.verifiedNames).filter { !binds(name, $0, names) }
         var settings = unbound.compactMap { $0.setting?.replacing("NAME", with: name.rawValue) }
-        if unbound.allSatisfy({ $0.contains(name.other) && !$0.mayLackUsername }) { settings.append("mqtt.use_username_as_clientid") }
+        if unbound.allSatisfy({ $0.contains(name.other) && !$0.mayLackUsername }) {
+            settings.append("mqtt.use_username_as_clientid")
+        }
         if login.listener.usesTLS {
             settings.append("mqtt.peer_cert_as_" + (names.usesUsernameAsClientID ? .username : name).rawValue)
         }

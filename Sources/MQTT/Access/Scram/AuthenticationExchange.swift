@@ -59,7 +59,7 @@ package final class AuthenticationExchange: Sendable {
                 ClientAccess(
                     clientID: request.clientID, username: username, peerHost: request.peerHost,
                     listenerID: request.listenerID, certificate: request.certificate, isSuperuser: isSuperuser,
-                    owner: username, attributes: request.attributes), data: final)
+                    isLocalUser: true, owner: username, attributes: request.attributes), data: final)
         }
     }
 }
