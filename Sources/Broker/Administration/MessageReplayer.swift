@@ -114,7 +114,6 @@ package struct MessageReplayer: Sendable {
         if let state = rule.state { return state.rule }
         var settings = StateSettings()
         settings.filters = rule.gate?.settings ?? RowGateSettings()
-        settings.ttl = StateSettings.forever
         return StatefulRule(rule.compiled, settings)
     }
 

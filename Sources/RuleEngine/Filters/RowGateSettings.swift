@@ -2,8 +2,8 @@ internal import Buffers
 
 /// What holds rows back between a rule and its actions. Differs from EMQX, which has nothing of the kind.
 package struct RowGateSettings: Sendable, Equatable {
-    /// How many keys an option remembers unless it says otherwise; about 60 bytes each.
-    package static let defaultMaximumKeys = 100_000
+    /// About the memory that a ``RowGate`` takes for one key of a filter.
+    package static let bytesPerKey = 64
 
     /// How far a number has to be from the one that last passed to count as a change.
     package struct Deadband: Sendable, Equatable {
@@ -36,7 +36,7 @@ package struct RowGateSettings: Sendable, Equatable {
         package var key: String?
         /// None, or one for each field. Only a rule's stored state has room for the values that they need.
         package var deadbands: [Deadband] = []
-        package var maximumKeys = RowGateSettings.defaultMaximumKeys
+        package var maximumKeys = Int.max
 
         package init(fields: [String], key: String? = nil) {
             self.fields = fields
@@ -50,7 +50,7 @@ package struct RowGateSettings: Sendable, Equatable {
         package var key: String?
         /// Nanoseconds.
         package var window: Int64
-        package var maximumKeys = RowGateSettings.defaultMaximumKeys
+        package var maximumKeys = Int.max
 
         package init(key: String? = nil, window: Int64) {
             self.key = key
@@ -65,7 +65,7 @@ package struct RowGateSettings: Sendable, Equatable {
         package var count: Int
         /// Nanoseconds.
         package var per: Int64
-        package var maximumKeys = RowGateSettings.defaultMaximumKeys
+        package var maximumKeys = Int.max
 
         package init(key: String? = nil, count: Int, per: Int64) {
             self.key = key

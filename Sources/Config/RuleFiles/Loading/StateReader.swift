@@ -40,8 +40,8 @@ struct StateReader {
         let state = values[RuleFields.state] ?? .defaults
         var settings = StateSettings()
         readWindow(into: &settings, &context)
-        settings.alarm = AlarmReader(values: values, compiled: compiled, maxKeys: state[StatefulFields.maxKeys]).read(
-            &context)
+        settings.maxKeys = state[StatefulFields.maxKeys] ?? .max
+        settings.alarm = AlarmReader(values: values, compiled: compiled, maxKeys: settings.maxKeys).read(&context)
         checkDeadbands(&context)
         let hasOwnState = !compiled.selectsRows || filters.onChange?.deadbands.isEmpty == false
         let hasKeys = filters.onChange != nil || filters.suppress != nil || filters.throttle != nil
@@ -57,12 +57,12 @@ struct StateReader {
                     hint: "select the value, and use its alias"))
         }
         guard context.errorCount == errors else { return nil }
-        settings.maxKeys = state[StatefulFields.maxKeys]
         settings.maxBytes = state[StatefulFields.maxBytes].bytes
         settings.maxQueueBytes = state[StatefulFields.maxQueueBytes].bytes
         settings.ttl = state[StatefulFields.ttl].finite?.wholeMilliseconds ?? StateSettings.forever
-        settings.analyticTTL =
-            state.node(StatefulFields.ttl) == nil ? StateSettings.defaultAnalyticTTL(of: compiled) : settings.ttl
+        let writtenTTL: Int64? = state.node(StatefulFields.ttl) == nil ? nil : settings.ttl
+        settings.analyticTTL = writtenTTL ?? StateSettings.defaultAnalyticTTL(of: compiled)
+        settings.statusTTL = writtenTTL ?? StateSettings.forever
         settings.skipsWhenUnavailable = state[StatefulFields.onUnavailable] == .skip
         settings.filters = filters
         settings.needsProperties = uses.contains { if case .republish = $0.kind { true } else { false } }

@@ -1,11 +1,12 @@
+import Buffers
 import ConfigSchema
 import RuleEngine
 
 /// What a rule remembers between messages: `on_change`, `suppress`, `throttle`. Beyond EMQX.
 enum RuleStateFields {
     static let maximumKeys = Field(
-        "max_keys", .int(1...10_000_000), default: RowGateSettings.defaultMaximumKeys, hotReload: true,
-        doc: "The maximum number of keys, about 60 bytes each; beyond it, the least recently used key is evicted.")
+        "max_keys", .int(1...10_000_000), hotReload: true,
+        doc: "The number of keys beyond which the oldest is evicted. By default only state.max_bytes limits them.")
 
     enum OnChange {
         static let fields = Field(
@@ -65,25 +66,31 @@ enum RuleStateFields {
         var settings = RowGateSettings()
         settings.version = version
         settings.sample = values[RuleFields.sample]
+        // Stored filters count their bytes, and the tables of a node count their keys.
+        let state = values[RuleFields.state] ?? .defaults
+        let isLocal = state[StatefulFields.scope] == .node
+        let limit = isLocal ? state[StatefulFields.maxBytes].bytes / RowGateSettings.bytesPerKey : Int.max
         switch values[RuleFields.onChange] {
         case .first(let object):
             var option = RowGateSettings.OnChange(fields: object[OnChange.fields], key: object[OnChange.key])
-            option.maximumKeys = object[maximumKeys]
+            option.maximumKeys = object[maximumKeys] ?? limit
             option.deadbands = OnChange.deadbands(object)
             settings.onChange = option
-        case .second(let fields): settings.onChange = fields.isEmpty ? nil : .init(fields: fields)
+        case .second(let fields):
+            settings.onChange = fields.isEmpty ? nil : .init(fields: fields)
+            settings.onChange?.maximumKeys = limit
         case nil: break
         }
         if let object = values[RuleFields.suppress] {
             var option = RowGateSettings.Suppress(
                 key: object[Suppress.key], window: object[Suppress.window].wholeNanoseconds)
-            option.maximumKeys = object[maximumKeys]
+            option.maximumKeys = object[maximumKeys] ?? limit
             settings.suppress = option
         }
         if let object = values[RuleFields.throttle], let rate = object[Throttle.rate].finite {
             var option = RowGateSettings.Throttle(
                 key: object[Throttle.key], count: rate.count, per: rate.per.wholeNanoseconds)
-            option.maximumKeys = object[maximumKeys]
+            option.maximumKeys = object[maximumKeys] ?? limit
             settings.throttle = option
         }
         return settings

@@ -87,8 +87,8 @@ enum StatefulFields {
         "scope", FieldType<Scope>.choice, default: .node, hotReload: true,
         doc: "With cluster, on_change, suppress and throttle decide once for all nodes and survive restarts.")
     static let maxKeys = Field(
-        "max_keys", .int(1...10_000_000), default: StateSettings().maxKeys, hotReload: true,
-        doc: "The maximum number of keys; inputs for further keys are rejected.")
+        "max_keys", .int(1...10_000_000), hotReload: true,
+        doc: "The maximum number of keys; inputs for further keys are rejected. By default only max_bytes limits them.")
     static let maxBytes = Field(
         "max_bytes", .byteSize(.kilobytes(1) ... .gigabytes(16)), default: ByteSize.megabytes(64), hotReload: true,
         doc: "The maximum size of all keys' state; inputs that would exceed it are rejected.")
@@ -101,9 +101,7 @@ enum StatefulFields {
         FieldType<Limit<Duration>>.durationOrInfinity.limited("a duration from 1s to 3660d, or infinity") {
             $0.finite.map((.seconds(1)...year * 10).contains) ?? true
         }, default: .at(.seconds(7 * 86_400)), hotReload: true,
-        doc:
-            "The time after which an idle key without a timer is evicted. Unless it is set, totals and latest values stay."
-    )
+        doc: "The time after which an idle key is evicted. Unless it is set, alerts, totals and latest values stay.")
     static let onUnavailable = Field(
         "on_unavailable", FieldType<Unavailable>.choice, default: .refuse, hotReload: true,
         doc: "Whether QoS 1 and 2 messages are refused or skip the rule while its inputs cannot be stored.")

@@ -44,7 +44,7 @@ final class AlarmLogic: InputStage, InheritingLogic {
     private func clearTime(_ state: AlarmState) -> Int64 { state.clearingTime.map { $0 + alarm.clearDelay } ?? .max }
 
     private func expiry(_ state: AlarmState) -> Int64 {
-        state.base + (alarm.table == nil ? context.settings.ttl : StateSettings.forever)
+        state.base + (alarm.table == nil ? context.settings.statusTTL : StateSettings.forever)
     }
 
     /// A receiver of `resolved` rows or reminders takes silence for good news, so a `firing` that was held back is tried again.

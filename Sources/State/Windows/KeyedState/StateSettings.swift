@@ -39,12 +39,14 @@ package struct StateSettings: Sendable, Equatable {
     package var emitsEmpty = false
     /// Of one key's window, if they are stored one by one.
     package var maxValues = 100_000
-    package var maxKeys = 100_000
+    package var maxKeys = Int.max
     package var maxBytes = 64 << 20
     package var maxQueueBytes = 1 << 30
     package var ttl: Int64 = 7 * 86_400_000
     /// The same for the keys of analytic functions.
     package var analyticTTL: Int64 = 7 * 86_400_000
+    /// The same for firing alarms and the values of `on_change`. It is not stored, so a version that has ended expires none.
+    package var statusTTL = StateSettings.forever
     /// Whether messages are accepted without the rule while its inputs cannot be stored.
     package var skipsWhenUnavailable = false
     /// They apply to the results.

@@ -4,9 +4,14 @@ extension StatefulRule {
     /// For people: what it remembers, and the bounds.
     package var lines: [String] {
         let ttl =
-            kind == .lag ? settings.analyticTTL : settings.alarm?.table == nil ? settings.ttl : StateSettings.forever
+            switch kind {
+            case .lag: settings.analyticTTL
+            case .window: settings.ttl
+            case .silent, .sustained, .filter: settings.alarm?.table == nil ? settings.statusTTL : StateSettings.forever
+            }
+        let keys = settings.maxKeys == .max ? "" : "\(settings.maxKeys) keys and "
         let bounds =
-            "state: one for the cluster, up to \(settings.maxKeys) keys and \(Self.size(settings.maxBytes)), "
+            "state: one for the cluster, up to \(keys)\(Self.size(settings.maxBytes)), "
             + "\(Self.size(settings.maxQueueBytes)) of queued inputs, idle keys "
             + (ttl == StateSettings.forever ? "without a time limit" : "for \(Self.text(ttl))")
         return [analyticLine, windowLine, alarmLine].compactMap { $0 } + settings.filters.lines + [bounds]

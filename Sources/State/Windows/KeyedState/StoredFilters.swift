@@ -39,7 +39,7 @@ final class StoredFilters {
         func table(_ role: KeyStore.Role, _ limit: Int, setting: Int64) -> FilterTable {
             FilterTable(
                 KeyStore(role, seed: RandomSource(seed: context.random.next())), setting: setting,
-                maxKeys: limit == RowGateSettings.defaultMaximumKeys ? settings.maxKeys : limit,
+                maxKeys: limit == .max ? settings.maxKeys : limit,
                 maxBytes: settings.maxBytes)
         }
         self.settings = settings
@@ -73,11 +73,11 @@ final class StoredFilters {
         let keys = try digests.keys(row: row, defaultKey: defaultKey, seed: seed, context: templates)
         let changes = kind == .reminder ? nil : changes
         if let changes, try !hasChanged(row, keys, from: changes.value(of: keys.change, at: time)), kind != .end {
-            changes.extend(keys.change, at: time, until: time + settings.ttl)
+            changes.extend(keys.change, at: time, until: time + settings.statusTTL)
             return .unchanged
         }
         if kind != .end, case let verdict = limitRate(keys, at: time), verdict != .passes { return verdict }
-        changes?.set(sent.bytes, of: keys.change, until: time + settings.ttl)
+        changes?.set(sent.bytes, of: keys.change, until: time + settings.statusTTL)
         return .passes
     }
 
