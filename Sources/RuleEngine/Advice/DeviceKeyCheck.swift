@@ -5,9 +5,11 @@ package enum DeviceKeyCheck {
     private static let comparing: Set<StateFunction> = [.lag, .hadChanged, .changedCol]
 
     /// For `silent` or `sustained` without a key.
+    /// - Parameter separatesTopics: whether its default key has the topic.
     /// - Returns: the name of the field that should be its key.
-    package static func missingKey(in outline: StatementOutline) -> String? {
-        outline.fields.first { isDevice($0.value, named: $0.name, outline) }?.name
+    package static func missingKey(in outline: StatementOutline, separatesTopics: Bool) -> String? {
+        outline.fields.first { isDevice($0.value, named: $0.name, outline) && !(separatesTopics && $0.value.isOfTopic) }?
+            .name
     }
 
     /// For analytic functions that have one state for all messages.

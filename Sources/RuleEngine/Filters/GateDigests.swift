@@ -20,6 +20,8 @@ package struct GateDigests: Sendable {
     private let changeKey: Template?
     private let windowKey: Template?
     private let tokenKey: Template?
+    private let hasWindow: Bool
+    private let hasTokens: Bool
 
     package init(_ settings: RowGateSettings) {
         func template(_ key: String?) -> Template? {
@@ -31,9 +33,11 @@ package struct GateDigests: Sendable {
         changeKey = template(settings.onChange?.key)
         windowKey = template(settings.suppress?.key)
         tokenKey = template(settings.throttle?.key)
+        hasWindow = settings.suppress != nil
+        hasTokens = settings.throttle != nil
     }
 
-    /// - Parameter defaultKey: for an `on_change` without a key.
+    /// - Parameter defaultKey: for a filter without a key.
     /// - Throws: what rendering a key raises, and for a bit string among the fields of `on_change`.
     package func keys(row: Value, defaultKey: Bytes, seed: DigestSeed, context: TemplateContext) throws(EvaluationError)
         -> GateKeys
@@ -43,8 +47,8 @@ package struct GateDigests: Sendable {
             keys.change = seed.digest(try changeKey?.bytes(row: row, context: context) ?? defaultKey)
             keys.values = seed.digest(try text(of: fields, row, context)).first
         }
-        if let windowKey { keys.window = seed.digest(try windowKey.bytes(row: row, context: context)) }
-        if let tokenKey { keys.token = seed.digest(try tokenKey.bytes(row: row, context: context)) }
+        if hasWindow { keys.window = seed.digest(try windowKey?.bytes(row: row, context: context) ?? defaultKey) }
+        if hasTokens { keys.token = seed.digest(try tokenKey?.bytes(row: row, context: context) ?? defaultKey) }
         return keys
     }
 

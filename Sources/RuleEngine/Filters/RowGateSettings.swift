@@ -46,7 +46,7 @@ package struct RowGateSettings: Sendable, Equatable {
 
     /// After a row has passed, others of its key do not for a while.
     package struct Suppress: Sendable, Equatable {
-        /// A template over the row; nil for all rows of the rule together.
+        /// A template over the row; nil as for ``OnChange``.
         package var key: String?
         /// Nanoseconds.
         package var window: Int64
@@ -60,7 +60,7 @@ package struct RowGateSettings: Sendable, Equatable {
 
     /// So many rows of a key in a time: up to `count` at once, and on from there as evenly as they come.
     package struct Throttle: Sendable, Equatable {
-        /// A template over the row; nil for all rows of the rule together.
+        /// A template over the row; nil as for ``OnChange``.
         package var key: String?
         package var count: Int
         /// Nanoseconds.
@@ -109,21 +109,22 @@ extension Int64 {
 
 extension RowGateSettings {
     /// For people, one line for each option: `suppress: 5m for each ${clientid}`.
-    package var lines: [String] {
+    package var lines: [String] { lines(defaultKey: "topic or client") }
+
+    /// - Parameter defaultKey: the words for the key of a filter that has none.
+    package func lines(defaultKey: String) -> [String] {
         var lines: [String] = []
-        func add(_ option: String, _ what: String, _ key: String?, _ whole: String) {
-            lines.append("\(option): \(what), " + (key.map { "for each \($0)" } ?? whole))
+        func add(_ option: String, _ what: String, _ key: String?) {
+            lines.append("\(option): \(what), for each \(key ?? defaultKey)")
         }
         if sample < 1 { lines.append("sample: \(sample) of the matches") }
         if let onChange {
             let bands = zip(onChange.fields, onChange.deadbands).map { "\($0) by more than \($1.text)" }
-            add(
-                "on_change", (bands.isEmpty ? onChange.fields : bands).joined(separator: ", "), onChange.key,
-                "for each topic or client")
+            add("on_change", (bands.isEmpty ? onChange.fields : bands).joined(separator: ", "), onChange.key)
         }
-        if let suppress { add("suppress", Self.text(suppress.window), suppress.key, "for all rows together") }
+        if let suppress { add("suppress", Self.text(suppress.window), suppress.key) }
         if let throttle {
-            add("throttle", "\(throttle.count) in \(Self.text(throttle.per))", throttle.key, "for all rows together")
+            add("throttle", "\(throttle.count) in \(Self.text(throttle.per))", throttle.key)
         }
         return lines
     }

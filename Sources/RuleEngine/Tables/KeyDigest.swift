@@ -10,7 +10,7 @@ package struct KeyDigest: BitwiseCopyable, Sendable, Hashable {
         self.second = second
     }
 
-    static let zero = KeyDigest(first: 0, second: 0)
+    package static let zero = KeyDigest(first: 0, second: 0)
 }
 
 /// Makes digests: SipHash-1-3 with 128 bits of result, under a key that is drawn anew for each rule, so that nobody who

@@ -96,7 +96,7 @@ struct SharedKeyCheck {
             if let key = entry.value["key"], !key.isNull, let text = key.text {
                 guard isShared(chains.origin(of: text, version: filters.version, in: index)) else { continue }
                 report("the key of \(entry.name) is the client id", key, write: form)
-            } else if isAlarm {
+            } else if isAlarm, cause.hasOneTopic || rule.state?.separatesTopics != true {
                 report("\(entry.name) without a key is keyed by the client id", entry.key, write: form)
             }
         }

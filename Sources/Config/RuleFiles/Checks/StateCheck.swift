@@ -17,13 +17,14 @@ enum StateCheck {
         var problems = findings.compactMap { code, finding in
             finding.map { sql.warning(code, $0.message, hint: $0.hint, at: $0.span) }
         }
-        if let alarm, alarm.key == nil, let device = DeviceKeyCheck.missingKey(in: outline),
+        if let alarm, alarm.key == nil, 
+            let device = DeviceKeyCheck.missingKey(in: outline, separatesTopics: rule.state?.separatesTopics == true),
             let entry = rule.node.entries?.first(where: { $0.name == (alarm.isSilence ? "silent" : "sustained") })
         {
             problems.append(
                 entry.key.warning(
                     .missingDeviceKey,
-                    "\(entry.name) without a key has one timer for each client id, which devices behind a gateway share",
+                    "\(entry.name) without a key does not tell a client's devices apart by `\(device)`",
                     hint: "add key: \"${\(device)}\""))
         }
         return problems

@@ -46,7 +46,7 @@ enum RuleStateFields {
     enum Suppress {
         static let key = Field(
             "key", .nonEmptyString, hotReload: true,
-            doc: "Template over the row; by default all rows of the rule share one key.")
+            doc: "Template over the row; defaults to the event's topic, or to its client if it has no topic.")
         static let window = Field(
             "for", .duration(.milliseconds(1) ... .seconds(366 * 86_400)), .required, hotReload: true,
             doc: "How long other rows with the same key are held back after a row passes.")
@@ -56,7 +56,7 @@ enum RuleStateFields {
     enum Throttle {
         static let key = Field(
             "key", .nonEmptyString, hotReload: true,
-            doc: "Template over the row; by default all rows of the rule share one key.")
+            doc: "Template over the row; defaults to the event's topic, or to its client if it has no topic.")
         static let rate = Field(
             "rate", .rate, .required, hotReload: true, doc: "Such as 10/s: up to 10 at once, 10 a second on average.")
         static let all = FieldSet("throttle", [key, rate, maximumKeys])

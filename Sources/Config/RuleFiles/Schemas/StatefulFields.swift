@@ -36,7 +36,7 @@ enum StatefulFields {
     static let window = FieldSet("window", [grace, time, timezone, revise, emitEmpty, maxValues])
 
     static let key = Field(
-        "key", .nonEmptyString, hotReload: true, doc: "Template over the row; defaults to the event's client.")
+        "key", .nonEmptyString, hotReload: true, doc: "Template over the row; defaults to the event's client and topic.")
     static let duration = Field(
         "for", durationOrExpression, hotReload: true,
         doc: "How long until the alarm fires: a duration, or an expression that gives one or its milliseconds.")

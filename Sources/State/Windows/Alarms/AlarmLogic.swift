@@ -16,6 +16,7 @@ final class AlarmLogic: InputStage, InheritingLogic {
     private let formula: ConditionFormula?
     private let hasClear: Bool
     private let hasOwnDurations: Bool
+    private let pair = OutputBuffer()
     /// Of the keys' own, since the load.
     private(set) var longestDuration: Int64 = 0
     /// How many slots and then rows ``prepare(isCurrent:)`` has checked.
@@ -61,9 +62,11 @@ final class AlarmLogic: InputStage, InheritingLogic {
 
     // MARK: Inputs
 
-    func take(_ input: StateInput) throws(EvaluationError) {
+    func take(_ written: StateInput) throws(EvaluationError) {
+        var input = written
         let message = InputSource.trace(in: input.source)
         guard scope.allows(input.key) else { return noteIgnored(message, .unwatched) }
+        input.key = storedKey(of: input)
         var values = StoredReader(input.values)
         let row = ValueCodec.skip(&values)
         let mark = values.isAtEnd ? .true : try ValueCodec.read(&values, in: context.arena)
@@ -124,6 +127,32 @@ final class AlarmLogic: InputStage, InheritingLogic {
         }
         rows.resolved(state, reason: nil, key: input.key, at: context.clock.now)
         if alarm.isSilence { note(message, .started, in: fresh) }
+    }
+
+    /// The key under which the input's device has its state, or will have it.
+    private func storedKey(of input: StateInput) -> Bytes {
+        guard let devices = context.devices else { return input.key }
+        let isFirst = isFirstDevice(of: input.key, input.source)
+        guard isFirst != true else { return input.key }
+        let key = devices.pair(input.key, input.source, in: pair)
+        return isFirst == nil && keys.index.find(key) == nil ? input.key : key
+    }
+
+    /// Whether a source's device is the one that is stored under its client alone; nil if none is.
+    private func isFirstDevice(of client: Bytes, _ source: Bytes) -> Bool? {
+        guard let slot = keys.index.find(client) else { return nil }
+        return context.devices?.isSameDevice(stored: AlarmState(keys.state(of: slot)).source, source)
+    }
+
+    /// Whether this version's inputs can reach a key. One that they cannot reach would fire and never end.
+    private func isReachable(_ key: Bytes, _ state: AlarmState) -> Bool {
+        guard DeviceKeys.isPair(key) else { return true }
+        guard let current = context.devices?.pair(key, state.source, in: pair) else { return false }
+        return compareBytes(current, key) == 0 && isFirstDevice(of: DeviceKeys.client(of: key), state.source) != true
+    }
+
+    func devicePair(of slot: Int) -> Bytes? {
+        context.devices?.pair(key(of: slot), AlarmState(keys.state(of: slot)).source, in: pair)
     }
 
     /// Whether the condition still holds. The terms that the message does not decide keep their values.
@@ -231,7 +260,9 @@ final class AlarmLogic: InputStage, InheritingLogic {
         let key = key(of: slot)
         guard scope.allows(key) else { return end(slot, .forgotten, at: context.clock.now) }
         var state = AlarmState(keys.state(of: slot))
-        guard scope.keeps(key, &state, redefined: redefined) else { return expire(slot, isClosing: true) }
+        guard isReachable(key, state), scope.keeps(key, &state, redefined: redefined) else {
+            return expire(slot, isClosing: true)
+        }
         guard !redefined.isEmpty else { return }
         state.write(to: context.scratch)
         keys.set(key, at: slot, state: context.scratch.bytes, deadline: keys.deadline(of: slot))
@@ -253,7 +284,8 @@ final class AlarmLogic: InputStage, InheritingLogic {
     func wouldAdopt(_ slot: Int, from earlier: any InheritingLogic) -> Bool {
         guard let earlier = earlier as? AlarmLogic else { return false }
         var state = AlarmState(earlier.keys.state(of: slot))
-        return scope.allows(earlier.key(of: slot)) && !scope.hasDropped(state.source, of: earlier.scope.rule)
+        return scope.allows(earlier.key(of: slot)) && isReachable(earlier.key(of: slot), state)
+            && !scope.hasDropped(state.source, of: earlier.scope.rule)
             && scope.keeps(earlier.key(of: slot), &state, redefined: aliases.redefined(since: earlier.aliases))
     }
 

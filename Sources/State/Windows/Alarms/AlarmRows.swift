@@ -20,6 +20,7 @@ struct AlarmRows {
 
     let context: OperatorContext
     let alarm: StateSettings.Alarm
+    let pair = OutputBuffer()
 
     /// A row that fails counts as sent, so that its end is too.
     func firing(_ state: AlarmState, as kind: StoredFilters.RowKind, key: Bytes, at time: Int64) -> GateVerdict {
@@ -56,8 +57,10 @@ struct AlarmRows {
             add("since", .integer(Int(state.since)))
             if alarm.reminderInterval != nil { add("reminder", .integer(kind == .reminder ? state.reminders : 0)) }
             if let reason { add("reason", try arena.string(reason.rawValue)) }
+            // A device's stored key may change between two alarms, so its client keeps its rows in order.
             return try context.emit(
-                try arena.object(members), as: kind, at: time, key: key, source: state.source, note: note)
+                try arena.object(members), as: kind, at: time, key: DeviceKeys.client(of: key),
+                filterKey: context.devices?.pair(key, state.source, in: pair), source: state.source, note: note)
         } catch {
             context.reject(error, at: time, key: key, source: state.source, values: state.row, row: note)
             return .passes

@@ -14,6 +14,9 @@ final class AnalyticLogic: InputStage, InheritingLogic {
     private let next: (stage: any InputStage, layout: InputLayout)?
     private let templates: TemplateContext
     private let buffer = OutputBuffer()
+    /// Those of the alarm, if the functions have no partition of their own. Here each device has its pair.
+    private let devices: DeviceKeys?
+    private let pair = OutputBuffer()
 
     init(_ program: StateProgram.Analytic, of rule: StatefulRule, next: (any InputStage)?, _ context: OperatorContext) {
         self.context = context
@@ -22,6 +25,7 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         keys = context.makeStore(next == nil ? .keys : .cells)
         shape = program.shape
         depth = shape.depth
+        devices = program.shape.keyCount == 0 ? rule.devices : nil
         event = OperatorEvent(count: shape.columns.count, payloadColumns: shape.payloadColumns)
         templates = TemplateContext(arena: context.arena, ruleID: rule.compiled.id)
         templates.missing = context.evaluation.missingKeys
@@ -29,6 +33,8 @@ final class AnalyticLogic: InputStage, InheritingLogic {
 
     func deadline(of state: Bytes) -> Int64 { state.loadUnaligned(as: Int64.self) + context.settings.analyticTTL }
     func expire(_ slot: Int, isClosing: Bool) { keys.remove(slot) }
+
+    func devicePair(of slot: Int) -> Bytes? { devices != nil && DeviceKeys.isPair(key(of: slot)) ? key(of: slot) : nil }
 
     /// The cells remember an input even if its row or the next stage fails.
     func take(_ input: StateInput) throws(EvaluationError) {
@@ -44,9 +50,13 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         if let payloads = context.payloads {
             event.declaration = payloads.declaration(of: InputSource(input.source).topic)
         }
-        let slot = keys.index.find(input.key)
+        let key = devices?.pair(input.key, input.source, in: pair) ?? input.key
+        let slot = keys.index.find(key)
+        // The client's next device takes over the cells that an earlier version has stored under the client alone.
+        let inherited = slot == nil && devices != nil ? keys.index.find(input.key) : nil
+        let stored = (slot ?? inherited).map(history) ?? Bytes(start: nil, count: 0)
         // A copy, since the stored state is replaced before the row is made.
-        let cells = try cells(try arena.string(copying: slot.map(history) ?? Bytes(start: nil, count: 0)).bytes)
+        let cells = try cells(try arena.string(copying: stored).bytes)
         var failure: EvaluationError?
         for index in shape.cells.indices {
             do throws(EvaluationError) { try update(index, of: cells, with: try argument(of: index, values)) } catch {
@@ -55,7 +65,8 @@ final class AnalyticLogic: InputStage, InheritingLogic {
                 try setColumns(of: index, cells)
             }
         }
-        try store(cells, of: input.key, at: slot, lastInput: now)
+        try store(cells, of: key, at: slot, lastInput: now)
+        if let inherited { keys.remove(inherited) }
         if let failure { throw failure }
         guard try context.evaluate(program.output, event, at: now) else {
             if let note = context.note(.noRow, source: input.source) { context.notes.add(note) }
@@ -147,7 +158,9 @@ final class AnalyticLogic: InputStage, InheritingLogic {
     /// A cell that has a value keeps it.
     func adopt(_ slot: Int, from earlier: any InheritingLogic) {
         guard let earlier = earlier as? AnalyticLogic else { return }
-        change(earlier.key(of: slot), lastInput: earlier.lastInput(of: slot)) { new throws(EvaluationError) in
+        let key = earlier.key(of: slot)
+        let dropsTopic = earlier.devices != nil && devices == nil
+        change(dropsTopic ? DeviceKeys.client(of: key) : key, lastInput: earlier.lastInput(of: slot)) { new throws(EvaluationError) in
             let old = try earlier.cells(earlier.history(of: slot))
             for (index, cell) in shape.cells.enumerated() where new[index, 0].isUndefined {
                 guard let source = earlier.shape.cells.firstIndex(where: { $0.hash == cell.hash }) else { continue }

@@ -20,6 +20,8 @@ protocol TimedKeys: AnyObject {
     func expire(_ slot: Int, isClosing: Bool)
     /// The rule's key that an entry belongs to, as ``ValueCodec`` writes values.
     func key(of slot: Int) -> Bytes
+    /// The entry's client and topic, if it has ``DeviceKeys``. Valid until the next call.
+    func devicePair(of slot: Int) -> Bytes?
     /// Ends an entry at an operator's command.
     /// - Returns: false if it has been forgotten already.
     func forget(_ slot: Int) -> Bool
@@ -29,6 +31,7 @@ extension TimedKeys {
     func deadline(of state: Bytes) -> Int64 { state.loadUnaligned(as: Int64.self) }
     func dueTime(of deadline: Int64) -> Int64 { deadline }
     func key(of slot: Int) -> Bytes { keys.index.key(of: slot) }
+    func devicePair(of slot: Int) -> Bytes? { nil }
 
     func forget(_ slot: Int) -> Bool {
         while keys.index.isUsed(slot) { expire(slot, isClosing: true) }

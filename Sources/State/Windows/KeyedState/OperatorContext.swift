@@ -34,6 +34,7 @@ final class OperatorContext {
     let evaluation: EvaluationContext
     let filters: StoredFilters?
     let payloads: RowPayloads?
+    let devices: DeviceKeys?
     /// With those of the filters.
     private(set) var stores: [KeyStore]
     var clock = StateClock()
@@ -57,6 +58,7 @@ final class OperatorContext {
         settings = rule.settings
         self.evaluation = evaluation
         payloads = rule.compiled.rowPayloads
+        devices = rule.devices
         filters = settings.filters.isOpen ? nil : StoredFilters(rule, evaluation)
         stores = filters?.stores ?? []
         // A copy, like the one for the store of traces, so that tracing does not change what the rule draws.
@@ -139,13 +141,14 @@ final class OperatorContext {
     }
 
     /// Adds a result, unless a filter holds the row back.
+    /// - Parameter filterKey: the key for the filters that have none, if it differs from the result's.
     @discardableResult
     func emit(
-        _ row: Value, as kind: StoredFilters.RowKind = .ordinary, at time: Int64, key: Bytes, source: Bytes,
-        note: StateNote?
+        _ row: Value, as kind: StoredFilters.RowKind = .ordinary, at time: Int64, key: Bytes,
+        filterKey: Bytes? = nil, source: Bytes, note: StateNote?
     ) throws(EvaluationError) -> GateVerdict {
         let verdict = try reading(row, of: source) { () throws(EvaluationError) in
-            try filters?.admit(row, as: kind, defaultKey: key, at: time)
+            try filters?.admit(row, as: kind, defaultKey: filterKey ?? key, at: time)
         }
         if let verdict, verdict != .passes {
             if kind != .retry { countHeld(verdict, note: note) }

@@ -7,7 +7,7 @@ package struct StateSettings: Sendable, Equatable {
     /// `silent` or `sustained`.
     package struct Alarm: Sendable, Equatable {
         package let isSilence: Bool
-        /// A template over the row; nil for the event's client.
+        /// A template over the row; nil for the event's client, or for ``DeviceKeys``.
         package let key: String?
         /// Unless the inputs have one.
         package let duration: Int64

@@ -14,7 +14,8 @@ extension StatefulRule {
             "state: one for the cluster, up to \(keys)\(Self.size(settings.maxBytes)), "
             + "\(Self.size(settings.maxQueueBytes)) of queued inputs, idle keys "
             + (ttl == StateSettings.forever ? "without a time limit" : "for \(Self.text(ttl))")
-        return [analyticLine, windowLine, alarmLine].compactMap { $0 } + settings.filters.lines + [bounds]
+        let filters = kind == .filter ? settings.filters.lines : settings.filters.lines(defaultKey: "key of the state")
+        return [analyticLine, windowLine, alarmLine].compactMap { $0 } + filters + [bounds]
     }
 
     private var analyticLine: String? {
@@ -62,7 +63,7 @@ extension StatefulRule {
         }
         let parts = [
             written[3] ?? Self.text(alarm.duration),
-            "for each \(alarm.key ?? "client")" + (alarm.table.map { " of the table \($0)" } ?? ""),
+            "for each \(alarm.key ?? (separatesTopics ? "client and topic" : "client"))" + (alarm.table.map { " of the table \($0)" } ?? ""),
             written[1].map { "when \($0)" }, written[2].map { "until \($0)" },
             alarm.clearDelay > 0 ? "ending after \(Self.text(alarm.clearDelay))" : nil,
             alarm.reminderInterval.map { "again every \(Self.text($0))" },

@@ -19,6 +19,8 @@ package final class StatefulRule: Sendable {
     package let kind: Kind
     /// Equal for the versions of a rule that can read each other's inputs and checkpoints.
     package let fingerprint: UInt64
+    /// Nil unless its alarm is keyed by client and topic.
+    let devices: DeviceKeys?
     /// Of the inputs of the window or alarm.
     let lastLayout: InputLayout
     /// Of the inputs that the shards write.
@@ -30,6 +32,7 @@ package final class StatefulRule: Sendable {
         assert((program?.alarm == nil) == (settings.alarm == nil), "An alarm is compiled with its keys.")
         self.compiled = compiled
         self.settings = settings
+        devices = DeviceKeys(settings.alarm, from: compiled.topics)
         var parts: [String] = []
         if let shape = program?.window?.shape {
             kind = .window
@@ -57,6 +60,9 @@ package final class StatefulRule: Sendable {
         let inputs = settings.writtenSQL.map { ExpressionHasher.mix(0, $0) } ?? compiled.fingerprint
         fingerprint = ExpressionHasher.mix(inputs, "\(kind.rawValue) \(parts.joined(separator: " "))")
     }
+
+    /// Whether its alarm has no `key`, and tells the topics of one client apart.
+    package var separatesTopics: Bool { devices != nil }
 
     /// The same rule with another compilation of its statement.
     package func with(_ compiled: CompiledRule) -> StatefulRule { StatefulRule(compiled, settings) }

@@ -65,7 +65,7 @@ final class StoredFilters {
     var tables: [FilterTable] { [changes, windows, tokens].compactMap { $0 } }
     var stores: [KeyStore] { tables.map(\.keys) }
 
-    /// - Parameter defaultKey: for an `on_change` without a key.
+    /// - Parameter defaultKey: for a filter without a key.
     func admit(_ row: Value, as kind: RowKind, defaultKey: Bytes, at time: Int64) throws(EvaluationError) -> GateVerdict
     {
         if kind == .ordinary, samplesRows, !settings.filters.takesSample(&context.random) { return .sampled }
@@ -129,7 +129,8 @@ final class StoredFilters {
     }
 
     private func limitRate(_ keys: GateKeys, at time: Int64) -> GateVerdict {
-        if let end = windows?.deadline(of: keys.window, at: time) {
+        // Release 0.5.0 has stored the period of a `suppress` without a key under the digest zero.
+        if let end = windows?.deadline(of: keys.window, at: time) ?? windows?.deadline(of: .zero, at: time) {
             retryTime = end
             return .suppressed
         }

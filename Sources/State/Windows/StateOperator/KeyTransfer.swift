@@ -49,6 +49,11 @@ package struct KeyTransfer {
     private mutating func add(_ from: any InheritingLogic, _ to: any InheritingLogic, hasKeysOfInputs: Bool) {
         let slots =
             switch selection {
+            case .needed(let inputs) where hasKeysOfInputs && target.rule.separatesTopics:
+                from.keys.slots.filter { slot in
+                    let key = from.key(of: slot)
+                    return inputs.keys.contains(Array(key)) || inputs.keys.contains(Array(DeviceKeys.client(of: key)))
+                }
             case .needed(let inputs) where hasKeysOfInputs:
                 inputs.keys.compactMap { $0.withUnsafeBytes { from.keys.index.find($0) } }.sorted()
             case .duplicated: Array(to.keys.slots).compactMap { from.keys.index.find(to.key(of: $0)) }

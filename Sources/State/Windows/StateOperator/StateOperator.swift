@@ -163,13 +163,15 @@ package final class StateOperator {
         context.ending = .forgotten
         defer { context.ending = .none }
         for timer in stages.timers {
-            let slots = timer.keys.slots.filter { StateReport.text(ofKey: timer.key(of: $0), context) == key }
+            let slots = timer.keys.slots.filter { StateReport.isNamed(key, $0, in: timer, context) }
             // Entries of one key have names that begin with their time.
             for slot in slots.sorted(by: {
                 compareBytes(timer.keys.index.key(of: $0), timer.keys.index.key(of: $1)) < 0
             }) {
+                let pair = timer.devicePair(of: slot).map { _ in StateReport.name(of: slot, in: timer, context) }
                 context.arena.reset()
                 if timer.forget(slot) { isKnown = true }
+                if let pair { _ = context.filters?.forget(pair) }
             }
         }
         // A window without keys begins again, so its current row is partial and its empty rows go on.

@@ -41,7 +41,7 @@ package struct StateReport: Sendable {
                 if description.status == .pending { pending += 1 }
                 if description.status == .firing { firing += 1 }
                 guard found[description.status]?.count ?? 0 < limit else { continue }
-                if wanted.map({ $0 == Self.text(ofKey: logic.key(of: slot), context) }) ?? true {
+                if wanted.map({ Self.isNamed($0, slot, in: logic, context) }) ?? true {
                     found[description.status, default: []].append((logic, slot))
                 }
             }
@@ -50,15 +50,29 @@ package struct StateReport: Sendable {
             let listed = (found[status] ?? []).prefix(limit - entries.count).map { logic, slot in
                 let description = logic.describe(slot)
                 return Entry(
-                    key: Self.text(ofKey: logic.key(of: slot), context), status: status, since: description.since,
+                    key: Self.name(of: slot, in: logic, context), status: status, since: description.since,
                     due: description.due, values: Self.json(description.values, context))
             }
             entries += listed.sorted { ($0.key, $0.since ?? 0) < ($1.key, $1.since ?? 0) }
         }
     }
 
+    static func name(of slot: Int, in logic: any TimedKeys, _ context: OperatorContext) -> String {
+        text(ofKey: logic.devicePair(of: slot) ?? logic.key(of: slot), context)
+    }
+
+    /// A pair of ``DeviceKeys`` also answers to its client, and to the topics of its device.
+    static func isNamed(_ wanted: String, _ slot: Int, in logic: any TimedKeys, _ context: OperatorContext) -> Bool {
+        guard name(of: slot, in: logic, context) != wanted else { return true }
+        guard let devices = context.devices, let pair = logic.devicePair(of: slot) else { return false }
+        let client = DeviceKeys.client(of: pair)
+        let device = Array(wanted.utf8).withUnsafeBytes { String(decoding: devices.device(in: $0), as: UTF8.self) }
+        return text(ofKey: client, context) == wanted
+            || text(ofKey: Bytes(rebasing: pair.dropFirst(client.count)), context) == device
+    }
+
     /// A text as it is; any other key as JSON.
-    static func text(ofKey bytes: Bytes, _ context: OperatorContext) -> String {
+    private static func text(ofKey bytes: Bytes, _ context: OperatorContext) -> String {
         var input = StoredReader(bytes)
         if input.byte() == Value.Kind.string.rawValue, case let text = ValueCodec.text(&input), input.isAtEnd {
             return String(decoding: text, as: UTF8.self)
