@@ -34,11 +34,13 @@ package struct OfflineRule {
 
     /// - Parameters:
     ///   - variant: runs in place of ``compiled``.
-    ///   - hasFilters: false leaves out those of a rule without state.
+    ///   - hasFilters: false leaves out those of a rule that has no other state.
     package func start(_ variant: CompiledRule? = nil, in context: EvaluationContext, hasFilters: Bool = true)
         -> OfflineRun
     {
-        OfflineRun(variant ?? compiled, state: state, filters: hasFilters ? filters : nil, in: context)
+        OfflineRun(
+            variant ?? compiled, state: hasFilters || state?.kind != .filter ? state : nil,
+            filters: hasFilters ? filters : nil, in: context)
     }
 
     /// - Parameter now: nanoseconds since 1970.

@@ -117,8 +117,8 @@ package struct MessageReplayer: Sendable {
         return StatefulRule(rule.compiled, settings)
     }
 
-    /// Whether the actions of a rule get the message of a result, as those of a rule with only local filters do.
-    package func actionsReadMessages(of id: String) -> Bool { node.activeRules.rule(id)?.state == nil }
+    /// Whether the actions of a rule get the message of a result, as those of a rule with only filters do.
+    package func actionsReadMessages(of id: String) -> Bool { node.activeRules.rule(id)?.selectsRows != false }
 
     /// Whether the results of the rule would be lost: all its actions are disabled, or one cannot run on this node.
     package func lacksActions(of id: String) -> Bool {

@@ -1,5 +1,6 @@
 import Dispatcher
 import RuleEngine
+import Windows
 
 /// Gives one row of a rule to the rule's actions. Confined to its shard.
 final class ActionRunner {
@@ -8,7 +9,7 @@ final class ActionRunner {
     private let republisher: Republisher
     private let failures: RuleFailures
     private let repeats: RepeatedMessages
-    private let echoes: BridgeEchoes
+    let echoes: BridgeEchoes
 
     init(
         writer: RowWriter, republisher: Republisher, failures: RuleFailures, repeats: RepeatedMessages,
@@ -51,7 +52,7 @@ final class ActionRunner {
     ) {
         switch action {
         case .sink(let appender, let use):
-            if echoes.topic != nil, skipsEcho(row, at: place, appender, runner) { return }
+            if echoes.isActive, skipsEcho(row, at: place, appender, runner) { return }
             // A later backfill would count a replayed result beside the live one.
             if appender.archiveKey != 0, writer.kind == .message, writer.isBackfilling {
                 return runner.counters.guards[place.action].skipped.add(1)
@@ -85,9 +86,13 @@ final class ActionRunner {
     ) {
         var request = ReplyRequest(hops: message?.traits.hops ?? 0, maxHops: runner.rule.maxHops)
         do throws(EvaluationError) {
-            if writer.kind == .message { request.read(properties: try event.value(of: .pubProps, in: context)) }
-            request.isAuthorized = message?.traits.isReplyAuthorized == true
-            request.mountpoint = try context.arena.string(message?.publisher?.access?.mountpoint ?? "").bytes
+            let filtered = (event as? ResultEvent)?.result?.message
+            if filtered?.isPublish ?? (writer.kind == .message) {
+                request.read(properties: try event.value(of: .pubProps, in: context))
+            }
+            request.isAuthorized = filtered?.isReplyAuthorized ?? (message?.traits.isReplyAuthorized == true)
+            let mountpoint = try context.arena.string(message?.publisher?.access?.mountpoint ?? "").bytes
+            request.mountpoint = filtered?.mountpoint ?? mountpoint
         } catch { return failures.rowFailed(error, in: .action, at: place, runner, event: event) }
         writer.append(row, to: appender, use, of: runner.rule, answering: request)
         if context.actionFailure != nil { templateFailed(at: place, runner, event: event) }

@@ -92,6 +92,9 @@ package final class InstalledRule: Sendable {
         isArchiveEntry = onlyArchives && definition.id.hasSuffix(ShortForm.archive.suffix)
     }
 
+    /// Whether each of its rows is selected from one event, although its filters may have stored state.
+    var selectsRows: Bool { state?.rule.kind ?? .filter == .filter }
+
     /// The topic filters of FROM.
     var filters: [String] {
         compiled.topics.compactMap { if case .filter(let filter) = $0 { filter } else { nil } }

@@ -121,8 +121,23 @@ final class RuleEvaluator {
         let throttled = runner.counters.gate?.totals.throttled
         let passed = runner.counters.rows.current
         rows.removeAll()
-        finish(runner, runner.rule.compiled.evaluate(event, in: context, rows: rows), event: event, message: message)
+        let outcome = runner.rule.compiled.evaluate(event, in: context, rows: rows)
+        if case .passed(1...) = outcome, let gate = runner.replayThrottle, !admitsAnyRow(gate, of: runner) {
+            return false
+        }
+        finish(runner, outcome, event: event, message: message)
         return runner.counters.gate?.totals.throttled == throttled || runner.counters.rows.current > passed
+    }
+
+    /// A row whose key fails is admitted, so that the rule's state reports the error.
+    private func admitsAnyRow(_ gate: RowGate, of runner: RuleRunner) -> Bool {
+        let (record, templates) = (writer.record, writer.templates(for: runner.rule))
+        let admitted = (0..<rows.count).filter { index in
+            let keys = try? gate.keys(
+                row: rows[index], topic: record.topic, clientID: record.clientID, context: templates)
+            return keys.map { gate.admit($0, now: context.uptimeNanoseconds) == .passes } ?? true
+        }
+        return !admitted.isEmpty
     }
 
     /// Runs the actions for a result of a rule's state, or `on_error` for a rejection.
@@ -131,6 +146,8 @@ final class RuleEvaluator {
     ) {
         writer.begin(record, kind: .result)
         event.result = result
+        if let filtered = result.message { actions.echoes.storedActions = filtered.echoes }
+        defer { actions.echoes.storedActions = Bytes(start: nil, count: 0) }
         do throws(EvaluationError) {
             if let error = result.error { throw error }
             let row = try result.row(of: runner.rule.compiled, in: context.arena)
@@ -185,12 +202,28 @@ final class RuleEvaluator {
         do throws(EvaluationError) {
             context.missingKeys.reset()
             try pending.stateInputs.add(
-                rows, of: event, writer.record, message: message, archives: tracer.archives, to: inputs, in: context,
+                rows, of: event, writer.record, message: message, archives: tracer.archives,
+                filtered: try filtered(message, by: runner), to: inputs, in: context,
                 templates: writer.templates(for: runner.rule))
             runner.counters.takeMissingKeys(from: context, of: writer.record)
             runner.counters.passed.add(1)
             tracer.note(runner.rule, .passed, rows.count > 0 ? StateStep.inputDetail : "")
         } catch { failures.statementFailed(error, runner, event: event, message: message) }
+    }
+
+    /// Nil for a rule whose actions see no message.
+    private func filtered(_ message: MessageView?, by runner: RuleRunner) throws(EvaluationError) -> FilteredMessage? {
+        guard runner.rule.selectsRows else { return nil }
+        var filtered = FilteredMessage()
+        filtered.isPublish = writer.kind == .message
+        filtered.id = (writer.record.messageID.high, writer.record.messageID.low)
+        filtered.receivedAt = writer.record.messageTime.milliseconds
+        filtered.echoes = actions.echoes.actions(echoing: rows, writer.templates(for: runner.rule))
+        guard let message else { return filtered }
+        filtered.isReplyAuthorized = message.traits.isReplyAuthorized
+        filtered.mountpoint = try context.arena.string(message.publisher?.access?.mountpoint ?? "").bytes
+        filtered.properties = message.properties
+        return filtered
     }
 
     /// The results of a backfill are past, and must not enter the live state of another rule.

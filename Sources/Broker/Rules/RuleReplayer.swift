@@ -154,7 +154,7 @@ final class RuleReplayer {
         }
         writer.begin(event.record, kind: .message)
         guard let failed = event.rows else { return evaluate(event, by: rule) }
-        guard rule.state == nil else {
+        guard rule.selectsRows else {
             return "the rule \(rule.id) has become stateful, so it has no rows for a single message"
         }
         rows.removeAll()

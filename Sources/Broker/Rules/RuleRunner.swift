@@ -34,6 +34,9 @@ final class RuleRunner {
     let gate: RunnerGate?
     /// There for a stateful rule.
     let inputs: InputWriter?
+    /// A copy of a stored `throttle`. A replay of dead letters asks it first, because the state's answer would come too late
+    /// to keep them.
+    private(set) lazy var replayThrottle = makeReplayThrottle()
     /// There for an archive that needs no SQL for most messages.
     let archive: ArchiveShortcut?
     let skipWatch: SkipWatch?
@@ -70,6 +73,15 @@ final class RuleRunner {
         actionLetters = rule.actionLetters.map { letter in letter.map { (appender($0.worker), $0.use) } }
     }
 
+    private func makeReplayThrottle() -> RowGate? {
+        guard rule.selectsRows, var filters = rule.state?.rule.settings.filters, filters.throttle != nil else {
+            return nil
+        }
+        filters.onChange = nil
+        filters.suppress = nil
+        return RowGate(filters)
+    }
+
     /// What sinks and actions are told of a result of the rule's state. Both borrow its bytes.
     func event(of result: StateResult, id: DeliveryID) -> (record: RowEvent, message: MessageView) {
         let source = result.source
@@ -80,7 +92,7 @@ final class RuleRunner {
             topic: isWindow ? result.key : source.topic)
         record.isKeyed = isWindow
         // A device's messages may come from several clients, and a `resolved` must not overtake its `firing`.
-        if rule.state?.rule.kind ?? .filter != .filter { record.stateKey = isWindow ? result.key : result.orderKey }
+        if !rule.selectsRows { record.stateKey = isWindow ? result.key : result.orderKey }
         record.deliveryID = id
         record.isResult = true
         record.isExactlyOnce = true
@@ -90,8 +102,15 @@ final class RuleRunner {
         // A window that its time has closed has no source.
         if rule.listens(to: .messageQueued) { traits.hops |= MessageTraits.queuedEventMark }
         let none = Bytes(start: nil, count: 0)
+        let filtered = result.message
+        if let filtered {
+            record.messageID = SourceMessageID(high: filtered.id.high, low: filtered.id.low)
+            record.messageTime.milliseconds = filtered.receivedAt
+            if !filtered.properties.isEmpty { record.traceContext = TraceContext(properties: filtered.properties) }
+            traits.isReplyAuthorized = filtered.isReplyAuthorized && filtered.mountpoint.isEmpty
+        }
         let message = MessageView(
-            topic: source.topic, properties: none, payload: none, traits: traits,
+            topic: source.topic, properties: filtered?.properties ?? none, payload: none, traits: traits,
             id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? publisher : nil)
         return (record, message)
     }

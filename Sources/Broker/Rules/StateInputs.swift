@@ -26,8 +26,7 @@ final class StateInputs {
     /// - Throws: also if the log cannot take it.
     func add(
         _ values: RowList, of event: any EventColumns, _ record: RowEvent, message: MessageView?, archives: UInt64,
-        to writer: InputWriter,
-        in context: EvaluationContext, templates: TemplateContext
+        filtered: FilteredMessage?, to writer: InputWriter, in context: EvaluationContext, templates: TemplateContext
     ) throws(EvaluationError) {
         let channel = writer.channel
         let isRepublished = message?.traits.ruleCount ?? 0 > 0
@@ -41,6 +40,7 @@ final class StateInputs {
         var source = InputSource()
         source.clientID = record.clientID
         source.topic = record.topic
+        source.message = filtered
         source.hops = message?.traits.hops ?? 0
         source.isOwn = isRepublished && message?.publisher.map { $0.ruleID ?? $0.clientID } == channel.name.ruleID
         if archives != 0 {

@@ -8,8 +8,10 @@ package enum DeviceKeyCheck {
     /// - Parameter separatesTopics: whether its default key has the topic.
     /// - Returns: the name of the field that should be its key.
     package static func missingKey(in outline: StatementOutline, separatesTopics: Bool) -> String? {
-        outline.fields.first { isDevice($0.value, named: $0.name, outline) && !(separatesTopics && $0.value.isOfTopic) }?
-            .name
+        outline.fields.first {
+            isDevice($0.value, named: $0.name, outline) && !(separatesTopics && $0.value.isOfTopic)
+        }?
+        .name
     }
 
     /// For analytic functions that have one state for all messages.

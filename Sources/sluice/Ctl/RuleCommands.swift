@@ -89,7 +89,10 @@ struct RuleCommands: ParsableCommand {
             "forget", "Make a stateful rule forget a key: its alert is resolved, and its windows give their rows.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id.") var id: String
-        @Argument(help: "The key as rules state shows it, or its client id or topic. Exits with 4 if the rule does not have it.") var key: String
+        @Argument(
+            help:
+                "The key as rules state shows it, or its client id or topic. Exits with 4 if the rule does not have it."
+        ) var key: String
 
         func run(on node: NodeSession) throws { try node.change(ForgetKeyOperations.forget, .init(id: id, key: key)) }
     }

@@ -90,7 +90,7 @@ package enum RuleStateOperations {
         guard let rule = plane.rules.definitions.rule(id)?.state else {
             throw ControlError(
                 .rejected,
-                "the rule \"\(id)\" has no window, analytic function, silent, sustained, deadband or state.scope: cluster\n"
+                "the rule \"\(id)\" has no window, analytic function or alert, and no filter with the scope cluster\n"
                     + "Next: sluice ctl rules show \(id)")
         }
         return (id, rule)

@@ -17,7 +17,7 @@ enum StateCheck {
         var problems = findings.compactMap { code, finding in
             finding.map { sql.warning(code, $0.message, hint: $0.hint, at: $0.span) }
         }
-        if let alarm, alarm.key == nil, 
+        if let alarm, alarm.key == nil,
             let device = DeviceKeyCheck.missingKey(in: outline, separatesTopics: rule.state?.separatesTopics == true),
             let entry = rule.node.entries?.first(where: { $0.name == (alarm.isSilence ? "silent" : "sustained") })
         {

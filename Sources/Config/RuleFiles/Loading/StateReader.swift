@@ -50,7 +50,7 @@ struct StateReader {
             context.report(
                 scope.problem(.conflict, "this rule always has one state for the cluster", hint: "remove state.scope"))
         }
-        for use in uses where use.when?.readsMessage == true {
+        for use in uses where !compiled.selectsRows && use.when?.readsMessage == true {
             context.report(
                 (use.node["when"] ?? use.node).problem(
                     .conflict, "the actions of a stateful rule see its rows, and not the message",
@@ -66,6 +66,7 @@ struct StateReader {
         settings.skipsWhenUnavailable = state[StatefulFields.onUnavailable] == .skip
         settings.filters = filters
         settings.needsProperties = uses.contains { if case .republish = $0.kind { true } else { false } }
+        settings.needsMessage = uses.contains { $0.when?.readsMessage == true }
         if let sql = values.node(RuleFields.sql), sql.holdsSecret || sql.uninterpolated?.hasSubstring("${node:") == true
         {
             settings.writtenSQL = sql.uninterpolated

@@ -36,7 +36,8 @@ enum StatefulFields {
     static let window = FieldSet("window", [grace, time, timezone, revise, emitEmpty, maxValues])
 
     static let key = Field(
-        "key", .nonEmptyString, hotReload: true, doc: "Template over the row; defaults to the event's client and topic.")
+        "key", .nonEmptyString, hotReload: true, doc: "Template over the row; defaults to the event's client and topic."
+    )
     static let duration = Field(
         "for", durationOrExpression, hotReload: true,
         doc: "How long until the alarm fires: a duration, or an expression that gives one or its milliseconds.")
@@ -84,8 +85,8 @@ enum StatefulFields {
     }
 
     static let scope = Field(
-        "scope", FieldType<Scope>.choice, default: .node, hotReload: true,
-        doc: "With cluster, on_change, suppress and throttle decide once for all nodes and survive restarts.")
+        "scope", FieldType<Scope>.choice, default: .cluster, hotReload: true,
+        doc: "With node, on_change, suppress and throttle decide on each node, in memory, and store no rows.")
     static let maxKeys = Field(
         "max_keys", .int(1...10_000_000), hotReload: true,
         doc: "The maximum number of keys; inputs for further keys are rejected. By default only max_bytes limits them.")

@@ -160,7 +160,8 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         guard let earlier = earlier as? AnalyticLogic else { return }
         let key = earlier.key(of: slot)
         let dropsTopic = earlier.devices != nil && devices == nil
-        change(dropsTopic ? DeviceKeys.client(of: key) : key, lastInput: earlier.lastInput(of: slot)) { new throws(EvaluationError) in
+        change(dropsTopic ? DeviceKeys.client(of: key) : key, lastInput: earlier.lastInput(of: slot)) {
+            new throws(EvaluationError) in
             let old = try earlier.cells(earlier.history(of: slot))
             for (index, cell) in shape.cells.enumerated() where new[index, 0].isUndefined {
                 guard let source = earlier.shape.cells.firstIndex(where: { $0.hash == cell.hash }) else { continue }

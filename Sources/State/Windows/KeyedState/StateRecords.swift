@@ -3,9 +3,10 @@ package import RuleEngine
 
 /// The message that an input stems from. The bytes are borrowed.
 ///
-///     hops · is own · client · topic · [flags · properties · [appendix]]
+///     hops · is own · client · topic · [flags · properties · [message] · [appendix]]
 ///
-/// Release 0.3.0 ignores the appendix, and takes two undefined values for none.
+/// Release 0.3.0 ignores the appendix, and takes two undefined values for none. Release 0.5.0 takes the message for an
+/// appendix that it does not know.
 package struct InputSource {
     /// An appendix's first byte.
     private enum Appendix: UInt8 {
@@ -13,6 +14,8 @@ package struct InputSource {
         case trace = 1
         /// Of a result: a ``StateNote``.
         case note
+        /// A counted ``FilteredMessage``. One of the others may follow.
+        case message
     }
 
     package var clientID = Bytes(start: nil, count: 0)
@@ -25,6 +28,8 @@ package struct InputSource {
     var properties = Bytes(start: nil, count: 0)
     /// Set by the writer of an input whose message is archived. ``trace(in:)`` reads it.
     package var trace: StateTrace?
+    /// Set by the writer of an input of a rule with only filters. ``StateResult/message`` reads it.
+    package var message: FilteredMessage?
 
     package init() {}
 
@@ -54,6 +59,17 @@ package struct InputSource {
         output.append(flag: isOwn)
         ValueCodec.append(text: clientID, to: output)
         ValueCodec.append(text: topic, to: output)
+    }
+
+    /// Follows the properties.
+    func appendMessage(
+        of event: any EventColumns, hasAllColumns: Bool, in context: EvaluationContext, to output: OutputBuffer
+    ) throws(EvaluationError) {
+        guard let message else { return }
+        output.append(Appendix.message.rawValue)
+        try output.appendCounted { () throws(EvaluationError) in
+            try message.append(event, hasAllColumns: hasAllColumns, in: context, to: output)
+        }
     }
 
     // MARK: Traces
@@ -94,10 +110,17 @@ package struct InputSource {
         return StateNote(Bytes(rebasing: appendix.dropFirst()))
     }
 
-    private var appendix: Bytes {
+    private var appendix: Bytes { tail.appendix }
+
+    fileprivate var tail: (message: Bytes?, appendix: Bytes) {
         var input = StoredReader(properties)
         for _ in 0..<2 where !input.isAtEnd { _ = ValueCodec.skip(&input) }
-        return input.hasFailed ? Bytes(start: nil, count: 0) : input.rest
+        var message: Bytes?
+        if !input.isAtEnd, input.rest.first == Appendix.message.rawValue {
+            _ = input.byte()
+            message = input.counted()
+        }
+        return input.hasFailed ? (nil, Bytes(start: nil, count: 0)) : (message, input.rest)
     }
 
     private static func begin(_ appendix: Appendix, afterProperties hasProperties: Bool, in output: OutputBuffer) {
@@ -191,6 +214,9 @@ package struct StateResult {
     /// Nil unless it stems from an archived message.
     package var note: StateNote? { source.note }
 
+    /// Nil unless its rule has only filters.
+    package var message: FilteredMessage? { source.tail.message.flatMap { FilteredMessage($0) } }
+
     /// The key, or its text if it is one text. A key that is a client id or a topic thus hashes as that does.
     package var orderKey: Bytes {
         var input = StoredReader(key)
@@ -233,7 +259,7 @@ package final class ResultEvent: EventColumns {
             return column == .flags ? flags : try ValueCodec.read(&input, in: arena)
         case Self.keyColumn: return try Self.key(result.key, in: arena)
         case Self.valuesColumn: return try arena.array(try ValueCodec.values(result.values, in: arena))
-        default: return .undefined
+        default: return try result.message?.value(of: column, in: arena) ?? .undefined
         }
     }
 

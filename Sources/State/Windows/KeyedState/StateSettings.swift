@@ -53,6 +53,8 @@ package struct StateSettings: Sendable, Equatable {
     package var filters = RowGateSettings()
     /// Whether an action needs a message's flags and properties.
     package var needsProperties = false
+    /// Whether the condition of an action calls a function such as `qos()`.
+    package var needsMessage = false
     /// The statement as it is written, if nodes may fill in different values.
     package var writtenSQL: String?
 

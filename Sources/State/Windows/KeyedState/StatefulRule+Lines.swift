@@ -63,7 +63,8 @@ extension StatefulRule {
         }
         let parts = [
             written[3] ?? Self.text(alarm.duration),
-            "for each \(alarm.key ?? (separatesTopics ? "client and topic" : "client"))" + (alarm.table.map { " of the table \($0)" } ?? ""),
+            "for each \(alarm.key ?? (separatesTopics ? "client and topic" : "client"))"
+                + (alarm.table.map { " of the table \($0)" } ?? ""),
             written[1].map { "when \($0)" }, written[2].map { "until \($0)" },
             alarm.clearDelay > 0 ? "ending after \(Self.text(alarm.clearDelay))" : nil,
             alarm.reminderInterval.map { "again every \(Self.text($0))" },

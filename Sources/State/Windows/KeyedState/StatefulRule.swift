@@ -169,15 +169,18 @@ package final class StatefulRule: Sendable {
                 var traceBytes = 0
                 try output.appendCounted { () throws(EvaluationError) in
                     source.append(to: output)
-                    let hasProperties = settings.needsProperties && (kind == .lag || kind == .filter)
+                    let hasProperties = kind == .filter || kind == .lag && settings.needsProperties
                     if hasProperties {
                         ValueCodec.append(try event.value(of: .flags, in: context), to: output)
                         ValueCodec.append(try event.value(of: .pubProps, in: context), to: output)
+                        try source.appendMessage(
+                            of: event, hasAllColumns: settings.needsMessage, in: context, to: output)
                     }
                     traceBytes = source.appendTrace(afterProperties: hasProperties, to: output)
                 }
                 try layout.append(values, from: first, source, templates, to: output)
-                guard output.count - start - traceBytes <= StateInput.maxBytes else {
+                // Filters pass a row on without keeping it, so it may be as large as any other rule's.
+                guard kind == .filter || output.count - start - traceBytes <= StateInput.maxBytes else {
                     throw StateRejection.limit.error("the input is larger than 64 KB; select less of the message")
                 }
             }

@@ -49,7 +49,8 @@ package final class OfflineRun {
         templates = TemplateContext(arena: context.arena, ruleID: compiled.id)
     }
 
-    package var isStateful: Bool { state != nil }
+    /// Whether its rows come from a window, an alarm or analytic functions.
+    package var isStateful: Bool { state?.rule.kind ?? .filter != .filter }
     package var unusable: UnusableSummary? { UnusableSummary([context, stateContext]) }
 
     /// Moves the clock, and gives the results that are due until then. The first call starts the rule.
@@ -149,7 +150,9 @@ package final class OfflineRun {
             inputs.removeAll()
             try rule.appendInputs(rows, of: event, from: source, in: context, templates: templates, to: inputs)
             var reader = StoredReader(inputs.bytes)
-            while !reader.isAtEnd, let input = StateInput(&reader) { apply(input, receive) }
+            while !reader.isAtEnd, let input = StateInput(&reader) {
+                apply(input) { output, result in receive(output, rule.kind == .filter ? event : result) }
+            }
         }
     }
 
