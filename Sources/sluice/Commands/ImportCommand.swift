@@ -12,7 +12,7 @@ struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "emqx", abstract: "Convert an EMQX 5 or 6 configuration to sluice.yaml and rule files.",
             discussion: "The report names every object as imported, changed, left out or unknown. Access control that "
-                + "cannot be read or converted denies access.\n\n"
+                + "cannot be read or converted denies access. EMQX's unsafe settings are kept, and the report lists them.\n\n"
                 + "Exit codes: 0 written; 1 bad input, a file exists, or --strict and something was left out or is unknown; 2 usage; "
                 + "3 written, but without an MQTT listener."
         )
@@ -103,7 +103,8 @@ struct Import: ParsableCommand {
                 return .object([
                     "object": .string(item.object), "status": .string(status.rawValue),
                     "unknown": .boolean(item.status == .unknown),
-                    "notes": texts(item.notes), "source": JSONValue(text: item.source),
+                    "unsafe": .boolean(!item.risks.isEmpty),
+                    "notes": texts(item.notes + item.risks.map(\.description)), "source": JSONValue(text: item.source),
                 ])
             }
             var result = JSONValue.object([

@@ -158,6 +158,11 @@ struct AuthenticationConverter {
             draft.changes.append(
                 "As in EMQX, rules and archives see the token as the user name. Without keep_token_as_username they see its sub."
             )
+        } else {
+            entry["verify_sub"] = .flag(false)
+            if entry["verify_claims"]?.containsText(where: { $0 == "${username}" }) != true {
+                draft.risks.append(.unboundToken)
+            }
         }
     }
 

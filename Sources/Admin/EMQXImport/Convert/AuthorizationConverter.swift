@@ -64,8 +64,7 @@ final class AuthorizationConverter {
             settings["no_match"] = .text(isSilent ? noMatch ?? "allow" : decideNoMatch(draft, hasGap: gap != nil))
         }
         var result = draft.convert(settings, by: ConfigurationFields.below("authorization"), Self.rootPolicy)
-        let allows = result["no_match"] != nil
-        // Written although it is the default, since EMQX 5's is the opposite.
+        let allows = result["no_match"]?.text == "allow"
         if !allows || chain.gap != nil { result["no_match"] = .text("deny") }
         if let gap = chain.gap {
             if allows {
@@ -73,9 +72,15 @@ final class AuthorizationConverter {
             }
             result[ImportPin.key] = .text("no_match")
         }
+        if result["no_match"]?.text == "allow" {
+            result["allow_remote_sys"] = .flag(true)
+            // EMQX's default list denies `$SYS/#` to other machines.
+            if !isExhaustive { draft.risks += usesDefaultList ? [.allowsUnmatched] : [.allowsUnmatched, .remoteSystemTopics] }
+        }
+        // It also applies to the sources that scripts add later.
+        result["match_dollar"] = .flag(input.version.wildcardsMatchDollar == true)
+        if input.version.wildcardsMatchDollar == true { draft.risks.append(.wildcardsMatchDollar) }
         if draft.blockers.isEmpty { draft.accept() } else { draft.reject("Requests without a rule are denied.") }
-        // For the sources that scripts add later.
-        if input.version.wildcardsMatchDollar != true { result["match_dollar"] = .flag(false) }
         if !chain.entries.isEmpty { result["sources"] = .list(chain.entries) }
         return result
     }
@@ -152,8 +157,8 @@ final class AuthorizationConverter {
         if type == "file" { return addFile(original, draft, to: &chain) }
         HTTPOptions.simplify(&source, by: fields, of: .authorization, draft)
         guard draft.blockers.isEmpty else { return chain.add(source, from: original, draft) }
-        if fields.field(named: "match_dollar") != nil, input.version.wildcardsMatchDollar != true {
-            source["match_dollar"] = .flag(false)
+        if fields.field(named: "match_dollar") != nil {
+            source["match_dollar"] = .flag(input.version.wildcardsMatchDollar == true)
             if input.version.wildcardsMatchDollar == nil {
                 draft.changes.append(
                     "\(input.version.uncertainty), so a row that allows # or + does not cover $SYS/…, as since EMQX 5.8.2."
@@ -188,7 +193,10 @@ final class AuthorizationConverter {
                 if converter.needsNoConversion(terms.map(\.term)) {
                     original = String(validating: list.bytes, as: UTF8.self)
                 }
-                if source.isEnabled, rules.contains(where: { $0.keys == ["permission"] }) { isExhaustive = true }
+                if source.isEnabled, let last = rules.first(where: { $0.keys == ["permission"] }) {
+                    isExhaustive = true
+                    if last["permission"]?.text == "allow" { draft.risks.append(.allowsAll) }
+                }
             }
         } catch {
             draft.blockers.append((error as? ImportFailure)?.problem.headline ?? "\(error)")

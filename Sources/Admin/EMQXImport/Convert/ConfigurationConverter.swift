@@ -48,7 +48,8 @@ struct ConfigurationConverter {
         result["mqtt"] = mqtt.value
         result.merge(try APIConverter(context).convert(defaults: listeners.defaults, taken: Self.addresses(of: result)))
         result["seed"] = context.seeds.unlessBlank
-        result.merge(sections.others())
+        result.merge(sections.others(hasAPI: result.at("dashboard.listeners") != nil))
+        acceptUnverifiedNames(in: &result)
         UnusedRoots.report(context)
         reportUnpublishedPorts(of: result)
         let text = YAMLWriter.document(result, comment: "Imported from EMQX. `sluice config reference` lists all keys.")
@@ -62,6 +63,16 @@ struct ConfigurationConverter {
         let warnings = loaded.configuration?.identityWarnings(in: context.environment(adding: [])) ?? []
         context.report.report.warnings += warnings.prefix(Self.maxWarnings).map { "warning: \($0)" }
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
+    }
+
+    /// EMQX accepts access rules that trust an unverified name. Its scripts may also add them later through the API.
+    private func acceptUnverifiedNames(in result: inout Setting) {
+        let types = result.at("authorization.sources")?.items.filter(\.isEnabled).map { $0["type"]?.text } ?? []
+        let isEditable = context.isEditable && result["authorization"] != nil || types.contains("built_in_database")
+        let problems = context.load(configuration: YAMLWriter.document(result)).problems
+        guard isEditable || problems.contains(where: { $0.code == .unverifiedName }) else { return }
+        result["allow_unverified_names"] = .flag(true)
+        context.report.add([.unverifiedNames], to: "authorization")
     }
 
     /// Those of the enabled listeners, MQTT and API.

@@ -41,7 +41,7 @@ extension Draft {
             return refuse(value, at: path, reason, policy)
         }
         if field is UnsupportedField { return nil }
-        if Self.isDefault(read, of: field) {
+        if !Self.explicitKeys.contains(path), Self.isDefault(read, of: field) {
             return keepsForm && value.isScalar && !value.isBlank && !field.isSecret ? value : nil
         }
         guard field.noEffect == nil else {
@@ -54,6 +54,11 @@ extension Draft {
         }
         return externalize(value, field, at: path)
     }
+
+    /// These keys are written even at Sluice's default, so that the output shows what EMQX did.
+    private static let explicitKeys: Set = [
+        "no_match", "match_dollar", "ssl.enable", "ssl_options.fail_if_no_peer_cert", "enable_basic_auth", "proto_ver",
+    ]
 
     /// By the key of a TLS section.
     private static let tlsRoles: [String: TLSSettings.Role] = ["ssl_options": .server, "ssl": .client]

@@ -15,6 +15,8 @@ final class Draft {
 
     /// How the object differs from EMQX's.
     var changes: [String] = []
+    /// What it keeps of EMQX's behavior although that is unsafe.
+    var risks: [ImportReport.Risk] = []
     /// Why it cannot be imported.
     var blockers: [String] = []
     var keysWithoutEffect: [String] = []
@@ -40,6 +42,9 @@ final class Draft {
     @discardableResult
     func validate(in configuration: Setting) -> BrokerConfiguration? {
         guard blockers.isEmpty else { return nil }
+        var configuration = configuration
+        // Whether a name is verified depends on the whole configuration, so ``ConfigurationConverter`` checks that.
+        configuration["allow_unverified_names"] = .flag(true)
         let loaded = context.load(configuration: YAMLWriter.document(configuration), adding: files)
         blockers += loaded.problems.filter { $0.severity == .error }.map(\.sentence)
         return loaded.configuration
@@ -54,6 +59,7 @@ final class Draft {
         }
         context.report.add(object, status, notes, at: place)
         for (key, reason, place) in omissions { context.report.add("\(object).\(key)", .leftOut, reason, at: place) }
+        if disabling == nil, wasEnabled { context.report.add(risks, to: object) }
         context.files += files
         if place != nil { context.usesInput = true }
     }

@@ -39,7 +39,10 @@ enum HTTPOptions {
     static func simplify(_ source: inout Setting, _ draft: Draft) {
         if let own = source["headers"] { source["headers"] = headers(own) }
         let url = source["url"] ?? source["endpoint"]
-        guard url?.text.lowercased().hasPrefix("https://") == true else { return source["ssl"] = nil }
+        guard url?.text.lowercased().hasPrefix("https://") == true else {
+            guard url != nil else { return source["ssl"] = nil }
+            return turnOffTLS(&source, remedy: "write https:// in the input's URL, and import again", draft)
+        }
         source["ssl"]?["enable"] = nil
         simplifyVerification(&source, draft)
     }
@@ -76,8 +79,15 @@ enum HTTPOptions {
         if source["ssl"]?["enable"]?.isTrue == true {
             simplifyVerification(&source, draft)
         } else {
-            source["ssl"] = nil
+            turnOffTLS(&source, remedy: "set ssl.enable = true in the input, and import again", draft)
         }
+    }
+
+    /// In Sluice, any key of `ssl` would turn on the TLS that EMQX does not use.
+    private static func turnOffTLS(_ source: inout Setting, remedy: String, _ draft: Draft) {
+        guard let options = source.take("ssl"), !options.isBlank, options.isEnabled else { return }
+        source["ssl"] = .map(["enable": .flag(false)])
+        draft.risks.append(.unusedTLS(remedy: remedy))
     }
 
     private static func simplifyVerification(_ source: inout Setting, _ draft: Draft) {

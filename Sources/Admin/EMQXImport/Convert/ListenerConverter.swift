@@ -99,7 +99,7 @@ struct ListenerConverter {
                 let written = source?[kind]?[name]?["bind"].map {
                     Self.address($0.text, portHost: context.input.portHost)
                 }
-                if listener["allow_anonymous"]?.isTrue == true {
+                if listener["allow_anonymous"]?.isTrue == true, BindAddress(bind)?.isLoopback != true {
                     open.append(bind)
                 } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown,
                     context.input.defaultHost != "127.0.0.1"
@@ -187,6 +187,10 @@ struct ListenerConverter {
         let isAnonymous =
             !authenticates && !chain.contains(where: \.isEnabled) || source["enable_authn"]?.text == "false"
         let isDefault = defaults == .loopback && source["bind"] == nil
+        // Only the input's settings have a place.
+        let wasLocal =
+            address?.isLoopback == true && (source["bind"]?.place != nil || context.input.portHost == address?.host)
+            || address.map { ports?.publishesOnLoopback($0.port) == true } == true
         if isAnonymous, !requiresCertificate, !allowsAnonymous, let open = address, !open.isLoopback,
             let host = isDefault ? "127.0.0.1" : ports?.onlyHost(of: open.port)
         {
@@ -203,6 +207,13 @@ struct ListenerConverter {
                 "It accepts every client \(requiresCertificate ? "with a valid certificate" : "without authentication"), "
                     + "as the input does; allow_anonymous is set. "
                     + "If another file has your authentication, import that file too.")
+            if !requiresCertificate { draft.risks.append(.anonymousClients) }
+        } else if isAnonymous, wasLocal, kind == "ws" || kind == "wss" || source["proxy_protocol"]?.isTrue == true {
+            value["allow_anonymous"] = .flag(true)
+            if !requiresCertificate { draft.risks.append(.anonymousThroughProxy) }
+        }
+        if isAnonymous, !requiresCertificate, usesTLS, source.at("ssl_options.verify")?.text == "verify_peer" {
+            draft.risks.append(.optionalCertificate)
         }
         var alone = value
         alone["allow_anonymous"] = .flag(true)
@@ -297,6 +308,7 @@ struct ListenerConverter {
             if tls["cacertfile"] == nil { tls["cacertfile"] = .text("${EMQX_ETC_DIR}/certs/cacert.pem") }
             // EMQX's default. Sluice's own trusts the intermediates of a file without a root.
             if tls["partial_chain"] == nil { tls["partial_chain"] = .flag(false) }
+            if tls["fail_if_no_peer_cert"] == nil { tls["fail_if_no_peer_cert"] = .flag(false) }
             return
         }
         // Without verify_peer the file only completes the server's chain, so its absence does not close the listener.

@@ -69,7 +69,8 @@ struct SectionConverter {
         return (result.value, result.isAccepted ? ofAll : ["The mqtt settings cannot be imported."], ofCertificates)
     }
 
-    func others() -> Setting {
+    /// - Parameter hasAPI: whether the output has a listener for the API, which also serves the metrics.
+    func others(hasAPI: Bool) -> Setting {
         var result = Setting.map()
         result["retainer"] =
             section("retainer", Self.retainerPolicy) { retainer, _ in
@@ -80,7 +81,7 @@ struct SectionConverter {
         for name in ["delayed", "sys_topics", "alarm"] { result[name] = section(name, .lenient).value }
         result["flapping_detect"] = flapping()
         result["rule_engine"] = section("rule_engine", Self.ruleEnginePolicy).value
-        result["prometheus"] = section("prometheus", Self.prometheusPolicy, prepare: Self.preparePrometheus).value
+        result["prometheus"] = prometheus(hasAPI: hasAPI)
         result["rewrite"] = list(context.source.take("rewrite"), "rewrite", check: Self.checkRewrite)
         let topics = list(context.source["auto_subscribe"]?.take("topics"), "auto_subscribe.topics") { _, _ in }
         result["auto_subscribe"] = topics.map { .map(["topics": $0]) }
@@ -105,6 +106,23 @@ struct SectionConverter {
         }
         draft.accept()
         return (value.keys.isEmpty ? nil : value, true)
+    }
+
+    private func prometheus(hasAPI: Bool) -> Setting? {
+        var result = section("prometheus", Self.prometheusPolicy, prepare: Self.preparePrometheus).value ?? .map()
+        guard hasAPI else { return result.unlessBlank }
+        let version = context.input.version
+        if result["enable_basic_auth"] == nil {
+            result["enable_basic_auth"] = .flag(version.protectsMetrics ?? true)
+            if version.protectsMetrics == nil {
+                let note =
+                    "\(version.uncertainty), so metrics need an API key, as since EMQX 6.3. "
+                    + "For earlier versions' enable_basic_auth: false, import with --emqx-version."
+                context.report.add("prometheus", .changed, note, at: nil)
+            }
+        }
+        if result["enable_basic_auth"]?.isTrue != true { context.report.add([.openMetrics], to: "prometheus") }
+        return result
     }
 
     /// From EMQX 6.3 on, `by_clientid` has the keys that Sluice has, or is `none`. It overrides the older keys.

@@ -23,6 +23,7 @@ enum ServerOptions {
             draft.changes.append(
                 "The certificate must name the host. If it has another name, set ssl.server_name_indication to that.")
         }
+        if type == "mqtt", ["v3", "v4"].contains(connector["proto_ver"]?.text) { draft.risks.append(.unseenRefusals) }
         if connector["authentication"]?.text == "none" { connector["authentication"] = nil }
     }
 

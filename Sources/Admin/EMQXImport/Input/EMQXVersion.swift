@@ -32,6 +32,9 @@ package struct EMQXVersion: CustomStringConvertible, Sendable {
     /// Whether `authorization.no_match` defaults to `deny`. [EMQX change 15820]
     var deniesByDefault: Bool? { isAtLeast(6) }
 
+    /// Whether `prometheus.enable_basic_auth` defaults to true. [EMQX change 17437]
+    var protectsMetrics: Bool? { isAtLeast(6, 3) }
+
     /// Whether a leading wildcard of an access rule matches topics that begin with `$`. [EMQX emqx_topic:match_words]
     var wildcardsMatchDollar: Bool? { isAtLeast(5, 8, 2).map(!) }
 

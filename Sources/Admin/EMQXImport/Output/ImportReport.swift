@@ -11,6 +11,16 @@ package struct ImportReport {
         package var isLeftOut: Bool { self == .leftOut || self == .unknown }
     }
 
+    /// A setting that is unsafe, and is written because EMQX behaves so.
+    package struct Risk: CustomStringConvertible, Equatable {
+        /// A sentence that names the setting and its effect.
+        let effect: String
+        /// The line that makes it safe, as in "set no_match: deny".
+        let remedy: String
+
+        package var description: String { "Unsafe, as in EMQX: \(effect) To make it safe, \(remedy)." }
+    }
+
     package struct Item {
         /// Its path in EMQX's configuration, such as `rule_engine.rules.alert`.
         package let object: String
@@ -19,6 +29,7 @@ package struct ImportReport {
         package fileprivate(set) var notes: [String]
         /// `file:line:column`; nil for an EMQX default.
         package let source: String?
+        package fileprivate(set) var risks: [Risk] = []
     }
 
     package fileprivate(set) var items: [Item] = []
@@ -34,7 +45,7 @@ package struct ImportReport {
     /// With the unknown ones.
     package var leftOutCount: Int { items.count(where: \.status.isLeftOut) }
 
-    /// For a terminal: grouped by status, so that the objects that were left out come last.
+    /// For a terminal: grouped by status, so that the objects that were left out and the unsafe ones come last.
     package var text: String {
         var lines = notices
         for status in Status.allCases {
@@ -51,9 +62,15 @@ package struct ImportReport {
                 lines += item.notes.map { "            \($0)" }
             }
         }
+        for item in items where !item.risks.isEmpty {
+            lines.append("unsafe    \(item.object)")
+            lines += item.risks.flatMap { ["            \($0.effect)", "            To make it safe, \($0.remedy)."] }
+        }
         lines += warnings
         let unknown = count(.unknown) == 0 ? "" : " (\(count(.unknown)) unknown)"
         lines.append("\(count(.imported)) imported, \(count(.changed)) changed, \(leftOutCount) left out\(unknown).")
+        let risks = items.flatMap(\.risks).count
+        if risks > 0 { lines.append("Unsafe settings that keep EMQX's behavior: \(risks). Review them above.") }
         return lines.map(Self.printable).joined(separator: "\n")
     }
 
@@ -71,6 +88,14 @@ final class ReportBuilder {
 
     func add(_ object: String, _ status: ImportReport.Status, _ note: String, at place: Place?) {
         add(object, status, [note], at: place)
+    }
+
+    func add(_ risks: [ImportReport.Risk], to object: String) {
+        guard !risks.isEmpty else { return }
+        add(object, .imported, [], at: nil)
+        guard let index = positions[object] else { return }
+        let known = report.items[index].risks
+        report.items[index].risks += risks.filter { !known.contains($0) }
     }
 
     /// Takes back the notes of an imported object that name a file which is not written after all.
