@@ -239,6 +239,14 @@ def test_the_http_authenticator_is_asked_and_a_failure_lets_nobody_in(sluice, se
     assert "canary" not in broker.output
 
 
+def test_a_header_that_is_written_in_two_cases_is_sent_once(sluice, service):
+    http_service = service(lambda _: (200, {"result": "allow"}))
+    entry = {"mechanism": "password_based", "backend": "http", "method": "post", "url": http_service.url}
+    broker = sluice({"authentication": [{**entry, "headers": {"X-Site": "old", "x-site": "new"}}]})
+    assert connack(broker.port, username="ann", password="pw") == 0
+    assert [value for name, value in http_service.seen[0]["headers"].items() if name.lower() == "x-site"] == ["new"]
+
+
 @pytest.mark.parametrize("setting, code, asked", [(True, 0, ["", "ann"]), ("quick_deny_anonymous", 0x87, ["ann"])], ids=["true", "quick"])
 def test_a_listener_can_refuse_clients_without_credentials_before_anybody_is_asked(sluice, service, setting, code, asked):
     http_service = service(lambda request: 204)
