@@ -75,7 +75,9 @@ final class AuthorizationConverter {
         if result["no_match"]?.text == "allow" {
             result["allow_remote_sys"] = .flag(true)
             // EMQX's default list denies `$SYS/#` to other machines.
-            if !isExhaustive { draft.risks += usesDefaultList ? [.allowsUnmatched] : [.allowsUnmatched, .remoteSystemTopics] }
+            if !isExhaustive {
+                draft.risks += usesDefaultList ? [.allowsUnmatched] : [.allowsUnmatched, .remoteSystemTopics]
+            }
         }
         // It also applies to the sources that scripts add later.
         result["match_dollar"] = .flag(input.version.wildcardsMatchDollar == true)

@@ -24,7 +24,8 @@ extension ImportReport.Risk {
         effect: "With match_dollar: true, a rule that allows # or + also allows $SYS.",
         remedy: "set authorization.match_dollar: false")
     static let unverifiedNames = Self(
-        effect: "With allow_unverified_names: true, a rule may trust a client id or user name that any client can claim.",
+        effect:
+            "With allow_unverified_names: true, a rule may trust a client id or user name that any client can claim.",
         remedy: "let the authenticator verify the names that rules use, and set allow_unverified_names: false")
     static let openMetrics = Self(
         effect: "With enable_basic_auth: false, anyone who reaches the API's port can read the metrics.",
