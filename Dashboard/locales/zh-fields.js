@@ -134,9 +134,8 @@ export default {
   "kafka_headers: A placeholder for an object, whose members become headers.":
     ["消息头", "一个表示对象的占位符，对象的成员会成为消息头。"],
   "keepalive: The keep alive interval; 0 disables it.": ["心跳间隔", "Keep Alive 间隔；0 表示关闭。"],
-  "key: Template over the row; by default all rows of the rule share one key.":
-    ["键", "基于记录的模板；默认该规则的所有记录共用一个键。"],
-  "key: Template over the row; defaults to the event's client.": ["键", "基于记录的模板；默认为事件的客户端。"],
+  "key: Template over the row; defaults to the event's client and topic.":
+    ["键", "基于记录的模板；默认为事件的客户端和主题。"],
   "key: Template over the row; defaults to the event's topic, or to its client if it has no topic.":
     ["键", "基于记录的模板；默认为事件的主题，没有主题时为其客户端。"],
   "key: The key template; empty means no key.": ["消息键", "键的模板；留空表示没有键。"],
@@ -169,10 +168,10 @@ export default {
   "max_hops: How many times rules may republish one message.": ["重发布次数上限", "一条消息最多可被规则重发布多少次。"],
   "max_inflight: Maximum in-flight messages per connection; before v5 at most 20 with QoS 2.":
     ["飞行窗口", "每个连接上未确认消息数的上限；v5 之前的版本使用 QoS 2 时最多为 20。"],
-  "max_keys: The maximum number of keys, about 60 bytes each; beyond it, the least recently used key is evicted.":
-    ["键数上限", "键的数量上限，每个约占 60 字节；超出后淘汰最久未使用的键。"],
-  "max_keys: The maximum number of keys; inputs for further keys are rejected.":
-    ["键数上限", "键的数量上限；更多键的输入会被拒绝。"],
+  "max_keys: The maximum number of keys; inputs for further keys are rejected. By default only max_bytes limits them.":
+    ["键数上限", "键的数量上限；更多键的输入会被拒绝。默认仅受 max_bytes 限制。"],
+  "max_keys: The number of keys beyond which the oldest is evicted. By default only state.max_bytes limits them.":
+    ["键数上限", "键的数量超过此值后淘汰最旧的键。默认仅受 state.max_bytes 限制。"],
   "max_messages: 1 disables batching.": ["每批记录数", "1 表示不使用批量。"],
   "max_open_files: Maximum open files; the least recently used is closed first.":
     ["打开文件数上限", "同时打开的文件数上限；最久未使用的先关闭。"],
@@ -311,8 +310,8 @@ export default {
   "scheme: Standard Webhooks, GitHub's, or that of a DingTalk or Feishu robot.":
     ["签名方式", "Standard Webhooks、GitHub，或钉钉、飞书机器人的签名方式。"],
   "scope: Scopes, separated by spaces.": ["权限范围", "多个范围用空格分隔。"],
-  "scope: With cluster, on_change, suppress and throttle decide once for all nodes and survive restarts.":
-    ["范围", "选择 cluster 时，on_change、suppress 和 throttle 对所有节点统一判断，重启后仍然有效。"],
+  "scope: With node, on_change, suppress and throttle decide on each node, in memory, and store no rows.":
+    ["范围", "选择 node 时，on_change、suppress 和 throttle 在各节点的内存中分别判断，不存储记录。"],
   "secret: whsec_ and base64, or any text.": ["签名密钥", "whsec_ 加 base64，或任意文本。"],
   "secret_access_key: The secret key.": ["私有访问密钥", "与该 ID 对应的密钥。"],
   "senders: How many core nodes send replicated rows; `auto` uses all while one does not keep up.":
@@ -388,8 +387,8 @@ export default {
     ["传输选项", "TLS 和超时。端口为 443 时默认启用 TLS。"],
   "trigger: Topic filters and `$events/…`; `all` is every message.":
     ["触发条件", "主题过滤器和 `$events/…`；`all` 表示所有消息。"],
-  "ttl: The time after which an idle key without a timer is evicted. Unless it is set, totals and latest values stay.":
-    ["空闲过期时间", "没有计时器的键空闲多久后被清除。未设置时，累计值和最新值会一直保留。"],
+  "ttl: The time after which an idle key is evicted. Unless it is set, alerts, totals and latest values stay.":
+    ["空闲过期时间", "键空闲多久后被清除。未设置时，告警、累计值和最新值会一直保留。"],
   'undefined_as: Missing values in JSON: the string "undefined", as in EMQX, or null.':
     ["缺失值的写法", 'JSON 中缺失的值：与 EMQX 一样写成字符串 "undefined"，或写成 null。'],
   "upload: Uploads finished files to S3.": ["上传到 S3", "将写完的文件上传到 S3。"],
