@@ -113,6 +113,7 @@ import Testing
                 on_change: [v]
                 suppress: {key: "${v}", for: 1h}
                 throttle: {rate: 4/h}
+                state: {scope: node}
                 actions: [{republish: {topic: "out/${v}", payload: "${v}"}}]
             """
         try withRig(text) { rig in
@@ -219,6 +220,7 @@ import Testing
               each:
                 sql: FOREACH payload AS x DO x AS x FROM "in"
                 suppress: {key: "${x}", for: 1h}
+                state: {scope: node}
                 actions: [{republish: {topic: out, payload: "${x}"}}]
               none:
                 sql: SELECT topic FROM "in"
@@ -243,7 +245,7 @@ import Testing
     @Test func `what a rule remembers is one for all shards`() throws {
         let text = """
             version: 1
-            rules: {once: {sql: 'SELECT topic FROM "in"', suppress: {for: 1h}}}
+            rules: {once: {sql: 'SELECT topic FROM "in"', suppress: {for: 1h}, state: {scope: node}}}
             """
         try withRig(text, shards: 4) { rig in
             for number in 0..<12 { try publish(try client("c\(number)", rig), "in", ["x"]) }
@@ -263,6 +265,7 @@ import Testing
                 description: "\(description)"
                 sql: SELECT topic FROM "in"
                 suppress: {for: \(window)}
+                state: {scope: node}
               other: {sql: 'SELECT \(other) AS o FROM "in"'}
             """
         }
@@ -433,6 +436,7 @@ import Testing
               r:
                 sql: SELECT payload.v AS v FROM "in/#"
                 on_change: [v]
+                state: {scope: node}
                 actions: [{file: {path: all.jsonl}}]
             """
         try withRig(text, shards: 2) { rig in

@@ -15,7 +15,8 @@ func warnings(_ code: ProblemCode, _ files: String...) -> [String] {
 }
 
 struct SharedKeyTests {
-    private static let silent = ruleFile("second", "SELECT topic FROM 'clean/+'", "silent: {for: 1m}")
+    private static let silent = ruleFile(
+        "second", "SELECT clientid FROM 'clean/+'", "silent: {for: 1m, key: '${clientid}'}")
 
     private static func first(
         _ arguments: String = "topic: 'clean/${clientid}'", sql: String = "SELECT clientid FROM 'plant/+'"
@@ -24,8 +25,7 @@ struct SharedKeyTests {
     }
 
     @Test(arguments: [
-        ("SELECT topic FROM 'clean/+'", "silent: {for: 1m}"),
-        ("SELECT payload.clientid AS clientid FROM 'clean/#' WHERE payload.t > 1", "sustained: {for: 1m}"),
+        ("SELECT topic FROM 'clean/+', '$events/client_connected'", "silent: {for: 1m}"),
         ("SELECT * FROM 'clean/+'", "silent: {for: 1m, key: '${clientid}'}"),
         ("SELECT upper(clientid) AS id FROM 'clean/+'", "silent: {for: 1m, key: 'device-${id}'}"),
         ("SELECT clientid() AS a.id FROM 'clean/+'", "throttle: {rate: 1/s, key: '${a.id}'}"),
@@ -49,7 +49,7 @@ struct SharedKeyTests {
     @Test(arguments: [("clientid, topic", true), ("*", true), ("topic", false)])
     func `from is advised only if the first rule selects the client id`(fields: String, isAdvised: Bool) {
         let first = Self.first("topic: 'clean/${topic}'", sql: "SELECT \(fields) FROM 'plant/+'")
-        let second = ruleFile("second", "SELECT topic FROM 'clean/#'", "silent: {for: 1m}")
+        let second = ruleFile("second", "SELECT * FROM 'clean/#'", "silent: {for: 1m, key: '${clientid}'}")
         let hints = load(first, second).problems.filter { $0.code == .sharedKey }.map { $0.hint ?? "" }
         #expect(hints.map { $0.contains("add from") } == [isAdvised])
     }
@@ -57,9 +57,10 @@ struct SharedKeyTests {
     @Test(arguments: [
         ("SELECT topic FROM 'clean/+'", "silent: {for: 1m, key: '${topic}'}"),
         ("SELECT topic FROM 'clean/+'", "silent: {for: 1m, key: all}"),
-        ("SELECT topic FROM 'clean/+'", "silent: {for: 1m}, enable: false"),
-        ("SELECT topic FROM 'clean/oven'", "silent: {for: 1m}"),
-        ("SELECT topic FROM 'other/+'", "silent: {for: 1m}"),
+        ("SELECT topic FROM 'clean/+'", "silent: {for: 1m}"),
+        ("SELECT * FROM 'clean/+'", "silent: {for: 1m, key: '${clientid}'}, enable: false"),
+        ("SELECT * FROM 'clean/oven'", "silent: {for: 1m, key: '${clientid}'}"),
+        ("SELECT * FROM 'other/+'", "silent: {for: 1m, key: '${clientid}'}"),
         ("SELECT payload.clientid AS clientid FROM 'clean/+'", "silent: {for: 1m, key: '${clientid}'}"),
         ("SELECT * FROM 'clean/+'", "suppress: {for: 1m, key: '${clientid}/${topic}'}"),
         ("SELECT * FROM 'clean/+'", "suppress: {for: 1m}, on_change: [payload]"),
@@ -85,6 +86,8 @@ struct SharedKeyTests {
         let second = ruleFile("second", "SELECT count(*) AS n FROM all GROUP BY clientid, topic, tumblingwindow(mi, 1)")
         let found = warnings(.sharedKey, Self.first("topic: all"), second)
         #expect(found.count == 1 && found[0].contains("write GROUP BY payload.clientid"))
+        let silent = ruleFile("second", "SELECT topic FROM all", "silent: {for: 1m}")
+        #expect(warnings(.sharedKey, Self.first("topic: all"), silent).count == 1)
     }
 
     @Test func `a shared id that is passed on stays shared`() {
@@ -100,10 +103,11 @@ struct SharedKeyTests {
             sources: {mqtt: {site: {connector: site, parameters: {topic: "plant/#"}}}}
             """
         func found(_ keys: String) -> [String] {
-            warnings(.sharedKey, source, ruleFile("r", "SELECT topic FROM '$bridges/mqtt:site'", keys))
+            warnings(.sharedKey, source, ruleFile("r", "SELECT * FROM '$bridges/mqtt:site'", keys))
         }
-        #expect(found("silent: {for: 1m}").first?.contains("the source mqtt:site have no client id") == true)
-        #expect(found("silent: {for: 1m, key: '${topic}'}") == [])
+        let shared = found("silent: {for: 1m, key: '${clientid}'}")
+        #expect(shared.first?.contains("the source mqtt:site have no client id") == true)
+        #expect(found("silent: {for: 1m}") == [])
     }
 }
 

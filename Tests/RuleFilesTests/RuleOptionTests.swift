@@ -22,6 +22,7 @@ struct RuleOptionTests {
                     on_change: [v]
                     suppress: {key: "${clientid}", for: 5m}
                     throttle: {rate: 10/s, max_keys: 7}
+                    state: {scope: node, max_bytes: 64KB}
                     consume: true
                     payload_encoding: auto
                 """)
@@ -29,12 +30,12 @@ struct RuleOptionTests {
         let rule = try #require(loaded.definition.rule("r"))
         let gate = try #require(rule.gate)
         #expect(gate.sample == 0.5)
-        #expect(gate.onChange == .init(fields: ["v"]))
-        #expect(gate.suppress == .init(key: "${clientid}", window: 300_000_000_000))
+        #expect(gate.onChange?.fields == ["v"] && gate.onChange?.key == nil)
+        #expect(gate.suppress?.key == "${clientid}" && gate.suppress?.window == 300_000_000_000)
         #expect(gate.throttle?.count == 10)
         #expect(gate.throttle?.per == 1_000_000_000)
         #expect(gate.throttle?.maximumKeys == 7)
-        #expect(gate.suppress?.maximumKeys == 100_000)
+        #expect(gate.suppress?.maximumKeys == 1024 && gate.onChange?.maximumKeys == 1024)
         #expect(rule.consumes)
         #expect(rule.payloadEncoding == .auto)
     }
@@ -43,7 +44,7 @@ struct RuleOptionTests {
     func `an option that does nothing is none`(line: String) throws {
         let loaded = load(Self.rule + "\n    " + line)
         #expect(problems(loaded) == [])
-        #expect(loaded.definition.rule("r")?.gate == nil)
+        #expect(loaded.definition.rule("r")?.gate == nil && loaded.definition.rule("r")?.state == nil)
     }
 
     @Test(arguments: [

@@ -231,6 +231,7 @@ def test_results_equal_an_independent_computation(node, name):
     assert sink_lines(node.data, name) == []
 
     done = ended(node, begin(node, PERIOD, to_rule=name))
+    wait_for(lambda: len(sink_lines(node.data, name)) >= len(expected))
     assert ordered(sink_lines(node.data, name)) == ordered(expected)
     assert (done["replayed"], done["backfill"]) == (len(INSIDE), counts["backfill"])
     assert done["backfill"]["late"] == (sum(map(is_late, INSIDE)) if name == "timed" else 0)

@@ -46,7 +46,7 @@ def test_each_rule_s_and_action_s_result_outlasts_edits_and_a_restart(sluice, cl
         passes=rule(hook, {**hook, "when": "n > 9"}, {"file": {"path": "out.jsonl"}}),
         filters=rule(hook, where="WHERE payload.n > 9"),
         fails={**rule(hook), "sql": 'SELECT 1 div (payload.n - 1) AS n FROM "t/#"'},
-        holds=rule(hook, on_change="n"),
+        holds=rule(hook, on_change="n", state={"scope": "node"}),
     )
     broker = sluice(rules=written)
     publish(client(broker), [1, 1])
@@ -62,7 +62,7 @@ def test_each_rule_s_and_action_s_result_outlasts_edits_and_a_restart(sluice, cl
         ("sink", "file:passes~3", "delivered"),
     }
     wait_for(lambda: expected <= steps(trace(broker, identifier)), what=lambda: trace(broker, identifier))
-    edit(broker, filters=rule(hook), holds=rule(hook, on_change="n"))
+    edit(broker, filters=rule(hook), holds=rule(hook, on_change="n", state={"scope": "node"}))
     broker.kill()
     story = trace(broker.start(), identifier)
     assert {step for step in steps(story) if step[0] in ("rule", "sink")} == expected

@@ -223,6 +223,41 @@ def test_alarms_windows_and_previous_values_go_on_through_an_upgrade(site, fault
     wait_for(lambda: sum(row["n"] for row in rows(counts)) == 30, what=lambda: rows(counts))
 
 
+@pytest.mark.parametrize("first", ["leader", "follower"])
+def test_rules_with_default_keys_and_scopes_go_on_through_an_upgrade(site, faulty_receiver, first):
+    alerts, changes = faulty_receiver(), faulty_receiver()
+    select = 'SELECT clientid, payload.temp AS temp FROM "t/+"'
+    text = rule_text(
+        hot={
+            "sql": f"{select} WHERE temp > 80",
+            "sustained": {"for": "0s", "resolve": True},
+            "actions": hook(alerts.url),
+        },
+        quiet={"sql": select, "silent": {"for": "1h"}},
+        changes={"sql": select, "on_change": ["temp"], "actions": hook(changes.url)},
+    )
+    site.cores[0].write_rules("state.yaml", text)
+    wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what="the rules")
+    victim, temps = site.pick(first), []
+
+    def send(node: Sluice, temp: int) -> None:
+        with Client(node.port, "oven", version=5) as oven:
+            assert oven.publish("t/oven", reading(temp), qos=1) in (0, 0x10)
+        temps.append(temp)
+
+    for node in [None, victim, *site.without(victim)]:
+        if node:
+            upgrade(node)
+            wait_until_ready(site)
+        for source in site.nodes:
+            send(source, 81 + len(temps))
+        wait_for_state(site.cores[0], "hot", keys=1, firing=1, inputs=len(temps))
+        wait_for_state(site.cores[0], "quiet", keys=1, inputs=len(temps))
+    send(victim, 20)
+    assert [row["alert"] for row in wait_for_rows(alerts, 2)] == ["firing", "resolved"]
+    assert sorted(row["temp"] for row in wait_for_rows(changes, len(temps))) == sorted(temps)
+
+
 def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):
     with under_load(site, site.cores[0], faulty_receiver()) as load:
         for stage, node in enumerate(site.nodes):

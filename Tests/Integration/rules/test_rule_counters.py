@@ -16,7 +16,7 @@ WAYS = {
     "elements": ('FOREACH payload.list as e DO e FROM "in/#"', ["file:out", REPUBLISH]),
     "no-element": ('FOREACH payload.none as e DO e FROM "in/#"', ["file:out"]),
     "sample": ('SELECT payload.n as n FROM "in/#"', ["file:out"], {"sample": 0.5}),
-    "on-change": ('SELECT payload.t as t FROM "in/#"', ["file:out"], {"on_change": ["t"]}),
+    "on-change": ('SELECT payload.t as t FROM "in/#"', ["file:out"], {"on_change": ["t"], "state": {"scope": "node"}}),
     "when": ('SELECT payload.n as n FROM "in/#"', [{"use": "file:out", "when": "n > 2"}, "file:out"]),
     "when-raises": ('SELECT payload.t as t FROM "in/#"', [{"use": "file:out", "when": "t > 2"}, "file:out"]),
     "file-bound": ('SELECT payload.t as t FROM "in/#"', ["file:out", "file:large"]),

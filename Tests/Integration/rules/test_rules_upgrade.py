@@ -137,6 +137,7 @@ rules:
   quiet:
     sql: SELECT qos FROM "t"
     throttle: {{rate: 1/s}}
+    state: {{scope: node}}
 """
         }
     )

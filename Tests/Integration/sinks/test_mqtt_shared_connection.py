@@ -88,6 +88,13 @@ def test_the_same_topics_pass_both_ways_without_an_echo(sluice, client, remote, 
     assert len(connections(remote)) == 1
 
 
+def test_a_filtered_rule_sends_no_echo(sluice, client, remote):
+    node = sluice(rules=rules(remote, {"proto_ver": "v5"}, rules={"up": {"on_change": ["payload"]}}))
+    wait_for(lambda: is_connected(node))
+    exchange(client, node, remote, [subscriber(client, node), subscriber(client, remote)])
+    wait_for(lambda: [action["skipped"] for action in node.ask("rules show", "up")["actions"]] == [2])
+
+
 @pytest.mark.parametrize("is_refused", [False, True])
 def test_no_local_holds_without_bridge_mode(sluice, client, closing, remote, is_refused):
     link = closing(Link(remote.port, refuses_bridges=is_refused))

@@ -285,7 +285,8 @@ def test_rules_check_names_the_mistakes(tmp_path):
 # Authorization
 
 
-def test_a_device_gets_replies_only_where_it_may_publish(sluice, client, url):
+@pytest.mark.parametrize("filters", [{}, {"throttle": {"rate": "1000/s"}}], ids=["plain", "filtered"])
+def test_a_device_gets_replies_only_where_it_may_publish(sluice, client, url, filters):
     mounted_port = free_port()
     access = [
         {"permission": "allow", "who": {"username": "watcher"}, "action": "subscribe", "topics": ["#"]},
@@ -294,7 +295,7 @@ def test_a_device_gets_replies_only_where_it_may_publish(sluice, client, url):
     ]
     config = {
         "authentication": [BUILT_IN],
-        "authorization": {"no_match": "deny", "sources": [{"type": "file", "rules": access}]},
+        "authorization": {"allow_unverified_names": True, "sources": [{"type": "file", "rules": access}]},
         "listeners": {"tcp": {"tenant": {"bind": f"127.0.0.1:{mounted_port}", "mountpoint": "r/tenant/"}}},
     }
     copy = {"topic": "r/relayed", "mqtt_properties": {"Response-Topic": "${to}"}}
@@ -304,6 +305,8 @@ def test_a_device_gets_replies_only_where_it_may_publish(sluice, client, url):
         action = {"republish": copy | {"mqtt_properties": {"Response-Topic": template}}}
         rules[name] = {"sql": f'SELECT payload FROM "{name}"', "actions": [action]}
     rules["r"]["sql"] += " WHERE clientid != 'r'"
+    for name in ("r", "relay"):
+        rules[name] |= filters
     broker = sluice(config, files(rules))
     for user in ("ann", "watcher"):
         broker.ctl("users", "add", user, "pw")

@@ -113,8 +113,8 @@ def test_alarms_agree_with_prometheus(tmp_path, seed):
     [
         {},
         {"suppress": {"key": "${clientid}", "for": "15s"}},
-        {"suppress": {"for": "4s"}},
-        {"throttle": {"rate": "2/20s"}},
+        {"suppress": {"key": "all", "for": "4s"}},
+        {"throttle": {"key": "all", "rate": "2/20s"}},
         {"suppress": {"key": "${clientid}", "for": "9s"}, "throttle": {"key": "${clientid}", "rate": "2/m"}},
     ],
     ids=lambda filters: "+".join(filters) or "unfiltered",

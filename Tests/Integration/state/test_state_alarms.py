@@ -114,12 +114,12 @@ CASES = {
         {30: "firing", 90: "firing", 150: "firing", 170: "resolved"} | {at: "firing" for at in range(200, 771, 60)},
     ),
     "a long absence": (
-        silent(),
+        silent() | {"state": {"ttl": "7d"}},
         [(0, HOT), (8 * DAY, HOT)],
         {30: "firing", 7 * DAY + 30: "resolved expired", 8 * DAY + 30: "firing"},
     ),
     "without a time limit": (
-        silent() | {"state": {"ttl": "infinity"}},
+        silent(),
         [(0, HOT), (80 * DAY, HOT)],
         {30: "firing", 80 * DAY: "resolved", 80 * DAY + 30: "firing"},
     ),

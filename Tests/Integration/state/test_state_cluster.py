@@ -70,10 +70,10 @@ def test_on_change_never_hides_a_change_and_is_exact_for_the_cluster(cluster, cl
 
     relay = {"sql": 'SELECT payload FROM "t/+"', "actions": [{"republish": {"topic": "relayed"}}]}
     files = rule_file(
-        default=rule("out/default"),
+        local=rule("out/local", state={"scope": "node"}),
         relay=relay,
-        chained=rule("out/chained", "relayed"),
-        exact=rule("out/exact", state={"scope": "cluster"}),
+        chained=rule("out/chained", "relayed", state={"scope": "node"}),
+        exact=rule("out/exact"),
     )
     nodes = cores(cluster, "a", "b", "c", rules=files)
     watcher = client(nodes[2])
@@ -83,18 +83,41 @@ def test_on_change_never_hides_a_change_and_is_exact_for_the_cluster(cluster, cl
         door = client(nodes[node], "door", **PERSISTENT)
         door.publish_all("t/1", [value.encode()] * 2, 1)
         door.disconnect()
-        while any(seen[f"out/{topic}"][-1:] != [value] for topic in ("default", "chained", "exact")):
+        while any(seen[f"out/{topic}"][-1:] != [value] for topic in ("local", "chained", "exact")):
             message = watcher.message()
             seen[message.topic].append(message.payload.decode())
     assert seen["out/exact"] == ["open", "closed", "open", "end"]
-    assert seen["out/default"] == seen["out/chained"] == ["open", "closed", "open", "open", "end"]
+    assert seen["out/local"] == seen["out/chained"] == ["open", "closed", "open", "open", "end"]
     wait_for(lambda: sum(node.rule("exact")["held.on_change"] for node in nodes) == 8)
 
 
+def test_filters_see_the_messages_of_all_nodes(cluster, client):
+    def rule(topic: str, **options) -> dict:
+        return {"sql": 'SELECT payload FROM "t/+"', "actions": [{"republish": {"topic": topic}}], **options}
+
+    files = rule_file(
+        changes=rule("changes", on_change=["payload"]),
+        once=rule("once", suppress={"for": "1h"}),
+        slow=rule("slow", throttle={"rate": "1/h"}),
+    )
+    nodes = cores(cluster, "a", "b", rules=files)
+    watcher = client(log_leader(nodes))
+    watcher.subscribe("+")
+    first, second = (client(node) for node in nodes)
+    for sender, value in [(first, b"open"), (second, b"closed"), (first, b"open")]:
+        sender.publish_all("t/door", [value], 1)
+    first.publish_all("t/other", [b"end"], 1)
+    seen = collections.defaultdict(list)
+    for message in watcher.receive(8):
+        seen[message.topic].append(message.payload.decode())
+    assert seen == {"changes": ["open", "closed", "open", "end"], "once": ["open", "end"], "slow": ["open", "end"]}
+
+
 def test_on_change_filters_the_results_of_a_stateful_rule(cluster, client):
+    local = {"on_change": ["payload"], "state": {"scope": "node"}}
     files = rule_file(
         first={"sql": 'SELECT lag(payload, 1, payload) AS payload FROM t', "actions": [{"republish": {"topic": "u"}}]},
-        second={"sql": 'SELECT payload FROM "u"', "on_change": ["payload"], "actions": [{"republish": {"topic": "v"}}]},
+        second={"sql": 'SELECT payload FROM "u"', "actions": [{"republish": {"topic": "v"}}], **local},
     )
     nodes = cores(cluster, "a", "b", rules=files)
     watcher = client(log_leader(nodes))

@@ -77,7 +77,7 @@ def test_an_edit_ends_only_the_keys_that_it_certainly_excludes(sluice, client):
     for name in "ab":
         client(broker, name).publish("t", reading(95), 1)
     edit(broker, hot=hot("payload.temp", 80, when="clientid != 'b'"))
-    wait_for(lambda: keys(broker, "hot") == {"a": "firing"}, what=lambda: keys(broker, "hot"))
+    wait_for(lambda: keys(broker, "hot") == {'["a","t"]': "firing"}, what=lambda: keys(broker, "hot"))
     edit(broker, hot=hot("payload.temp * 1.8 + 32", 176))
     client(broker, "c").publish("t", reading(20), 1)
     wait_for_state(broker, "hot", inputs=1, firing=1, draining=0)
@@ -165,7 +165,7 @@ def test_timers_survive_a_change_of_topics_unless_theirs_is_gone(sluice, client)
     before = wait_for_state(broker, "quiet", keys=2)["entries"][0]
     edit(broker, quiet=quiet('"a/+", "c/+"'))
     (after,) = wait_for_state(broker, "quiet", keys=1, inputs=0, draining=0)["entries"]
-    assert (after["key"], after["since"]) == ("a", before["since"])
+    assert (after["key"], after["since"]) == ('["a","a/1"]', before["since"])
     assert after["due"] >= before["due"]
 
 

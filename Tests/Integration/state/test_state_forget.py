@@ -86,7 +86,8 @@ def test_each_kind_of_state_lists_a_key_until_it_is_forgotten(sluice, client):
     entries = wait_for_state(broker, "revised", inputs=2)["entries"]
     assert {entry["key"] for entry in entries} == {"a"} and len({entry["since"] for entry in entries}) == 2
     alarm, values = wait_for_state(broker, "both", inputs=2, firing=1)["entries"]
-    assert (alarm["key"], alarm["status"], values["key"], values["status"]) == ("a", "firing", "a", "active")
+    assert (alarm["status"], values["status"]) == ("firing", "active")
+    assert alarm["key"] == values["key"] == '["a","t/1"]'
     assert alarm["due"] - alarm["since"] >= 3_600_100 and list(values["values"].values()) == [90]
     assert ", next row " in broker.ctl("rules", "state", "both").stdout
 

@@ -220,9 +220,48 @@ def test_edits_under_traffic_run_the_actions_once(sluice, client):
         assert [message.payload for message in receiving.result()] == payloads
 
 
+def test_a_filter_passes_large_rows_with_their_message_and_outlasts_a_crash(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    actions = [hook(receiver.url)[0] | {"when": "qos() = 2 AND username() = 'ann'"}, {"republish": {"topic": "out"}}]
+    broker = sluice(rules=rule_file(r={"sql": "SELECT payload FROM t", "on_change": ["payload"], "actions": actions}))
+    large = "x" * 900_000
+    watcher = client(broker)
+    watcher.subscribe("out", qos=2)
+    client(broker, username="ann").publish("t", b"skipped", 1)
+    client(broker, username="ann").publish("t", large.encode(), 2)
+    assert [message.qos for message in watcher.receive(2)] == [1, 2]
+    wait_for_rows(receiver, 1)
+    broker.kill()
+    broker.start()
+    client(broker, username="ann").publish_all("t", [large.encode(), b"end"], 2)
+    assert wait_for_rows(receiver, 2) == [{"payload": large}, {"payload": "end"}]
+
+
+def test_the_alerts_of_a_gateway_outlast_edits_and_end_with_its_default_key(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+
+    def rule(limit: int, **key) -> dict:
+        sql = f'SELECT clientid, topic FROM "t/+" WHERE payload.temp > {limit}'
+        return {"sql": sql, "sustained": {"for": "0s", "resolve": True, **key}, "actions": hook(receiver.url)}
+
+    broker = sluice(rules=rule_file(hot=rule(80)))
+    gateway = client(broker, "gw")
+    for device in "abc":
+        gateway.publish(f"t/{device}", reading(95), 1)
+    listed = wait_for_state(broker, "hot", firing=3)["entries"]
+    assert [json.loads(entry["key"]) for entry in listed] == [["gw", f"t/{device}"] for device in "abc"]
+    edit(broker, hot=rule(85))
+    gateway.publish("t/b", reading(20), 1)
+    wait_for_rows(receiver, 4)
+    edit(broker, hot=rule(85, key="${clientid}"))
+    ended = [(row["topic"], row.get("reason")) for row in wait_for_rows(receiver, 5)[3:]]
+    assert ended == [("t/b", None), ("t/c", "rule_changed")]
+    assert [entry["key"] for entry in wait_for_state(broker, "hot", firing=1)["entries"]] == ["gw"]
+
+
 def test_a_relaxed_filter_applies_to_known_keys(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
-    rule = {"sql": SELECT, "state": {"scope": "cluster"}, "actions": hook(receiver.url)}
+    rule = {"sql": SELECT, "actions": hook(receiver.url)}
     broker = sluice(rules=rule_file(calm=rule | {"suppress": {"for": "1h"}, "throttle": {"rate": "1/h"}}))
     client(broker).publish_all("t/1", [reading(1), reading(2)], 1)
     # An edit applies to the inputs after the last checkpoint, and held rows are counted at a checkpoint.
@@ -316,7 +355,7 @@ def test_the_command_line_and_the_api_show_the_state(sluice, client):
         client(broker, device).publish("t/1", reading(90), 1)
     wait_for_state(broker, "hot", firing=2)
     text = broker.ctl("rules", "state", "hot", "--key", "炉-1").stdout
-    assert "Firing       : 2" in text and "炉-1  firing since" in text and "b  firing" not in text
+    assert "Firing       : 2" in text and '["炉-1","t/1"]  firing since' in text and '["b",' not in text
     wait_for_state(broker, "mean", open_windows=6)
     assert [entry["key"] for entry in broker.api.get("rules/mean/state", key='["b",1]')["entries"]] == ['["b",1]']
     assert broker.api.get("rules/mean")["state_kind"] == "window"

@@ -39,7 +39,7 @@ def test_a_test_that_ends_too_early_is_told_of_until(tmp_path):
 
 def test_explain_shows_both_parts_and_the_bounds(tmp_path):
     text = said(tmp_path, {"sql": MEAN}, "explain", "r")
-    for part in ["payload.ts   -- queued", "HAVING ts > 1   -- when the window closes", "up to 100000 keys"]:
+    for part in ["payload.ts   -- queued", "HAVING ts > 1   -- when the window closes", "up to 64MB"]:
         assert part in text
 
 

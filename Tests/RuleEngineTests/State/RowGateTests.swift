@@ -36,10 +36,11 @@ import Testing
         }
     }
 
-    @Test func `without a key all rows of the rule share one window`() throws {
+    @Test func `without a key each topic has its own window`() throws {
         let gate = gate { $0.suppress = .init(window: 10 * Self.second) }
         #expect(try put("{}", to: gate, topic: "a") == .passes)
-        #expect(try put("{}", to: gate, at: 9, topic: "b", client: "d") == .suppressed)
+        #expect(try put("{}", to: gate, at: 8, topic: "b") == .passes)
+        #expect(try put("{}", to: gate, at: 9, topic: "a", client: "d") == .suppressed)
     }
 
     // MARK: throttle

@@ -46,7 +46,7 @@ def generate(seed: int, messages: int, *, has_huge_message: bool, is_cluster: bo
 class RuleGenerator:
     def __init__(self, random: Random, is_cluster: bool) -> None:
         self.random = random
-        # In a cluster, the manual allows `on_change` to repeat a value.
+        # In a cluster, the manual allows `on_change` with the scope `node` to repeat a value.
         self.gates: list[Any] = [None, "suppress"] if is_cluster else [None, "suppress", "on_change"]
         self.made: list[Rule] = []
         self.shareable: list[Sink] = []

@@ -67,6 +67,9 @@ class RuleFile:
             keys["suppress"] = {"key": "${device}", "for": "1d"}
         if rule.gate == "on_change":
             keys["on_change"] = {"fields": ["mark"], "key": "${device}"}
+        if rule.gate:
+            # The model has no stored state.
+            keys["state"] = {"scope": "node"}
         if rule.has_on_error:
             keys["on_error"] = f"dead_letter:{ERROR_FILE}"
         return keys

@@ -80,8 +80,10 @@ def rules(url: str) -> dict:
             "fails": rule("fate/through_rules", "never", select="1 div (qos - qos) AS n"),
             "refused": rule("fate/through_rules", "refuses"),
             "waits": rule("fate/through_rules", "unavailable"),
-            "changes": rule("fate/held_back", "changes", select="payload", on_change="payload"),
-            "suppresses": rule("fate/suppressed", "suppresses", suppress={"for": "1h"}, state={"scope": "cluster"}),
+            "changes": rule(
+                "fate/held_back", "changes", select="payload", on_change="payload", state={"scope": "node"}
+            ),
+            "suppresses": rule("fate/suppressed", "suppresses", suppress={"for": "1h"}),
             "counts": rule("fate/counted", "counts", **window),
             "late": rule("fate/late", "never", **window, window={"time": "payload.ts"}),
             "consumes": rule("fate/consumed", "consumes", consume=True),
