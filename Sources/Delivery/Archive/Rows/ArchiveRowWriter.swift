@@ -31,7 +31,7 @@ package struct ArchiveRowWriter {
                 continue
             }
             let value = try writer.redacted(member, redaction, scratch: output, arena)
-            try appendDetail(member.key, value, keepsBytes: arena.keepsBytes, to: output, mark)
+            try appendDetail(member.key, value, keepsBytes: arena.keepsBytes, marksText: true, to: output, mark)
         }
         if let redaction, writer.hasContent { try writer.redactContent(redaction, typed, scratch: output, arena) }
         try writer.appendDetails(to: output, mark, arena)
@@ -155,7 +155,7 @@ package struct ArchiveRowWriter {
     }
 
     private static func appendDetail(
-        _ key: Bytes, _ value: Value, keepsBytes: Bool = false, to output: OutputBuffer, _ mark: Int
+        _ key: Bytes, _ value: Value, keepsBytes: Bool = false, marksText: Bool = false, to output: OutputBuffer, _ mark: Int
     )
         throws(EvaluationError)
     {
@@ -164,7 +164,7 @@ package struct ArchiveRowWriter {
         JSON.appendString(key, to: output)
         output.append(UInt8(ascii: ":"))
         try JSON.append(
-            value, to: output, undefinedAs: .null, keepsBytes: keepsBytes, limit: EvaluationLimits.maxRowBytes)
+            value, to: output, undefinedAs: .null, keepsBytes: keepsBytes, marksText: marksText, limit: EvaluationLimits.maxRowBytes)
     }
 
     /// Such as `{"User-Property": {}}`.
