@@ -26,7 +26,7 @@ final class SourceReporter: Sendable {
         case .lostSession: reportLostSession(of: id)
         case .lacksBridge:
             logger.warning(
-                "A source is not connected as a bridge, so retained copies may become stale. Set proto_ver: v5.",
+                "A source is not connected as a bridge, so retained copies may become stale. Use MQTT 5.",
                 metadata: ["source.id": "\(id)"])
         case .dropped(let reason):
             logger.error("A source has dropped a message.", metadata: ["source.id": "\(id)", "error": "\(reason)"])
