@@ -48,6 +48,7 @@ export default {
   connector: "Connector",
   consume: "Count as a subscriber",
   copies: "Copies",
+  covers: "Signed form of the body",
   credentials_in: "Send the credentials in",
   database: "Database",
   dead_letter: "Send dead letters to",

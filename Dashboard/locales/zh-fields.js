@@ -66,6 +66,8 @@ export default {
     ["视为已接收", "规则匹配的消息即使没有订阅者，是否也算已被接收。"],
   "copies: In a cluster, how many nodes have each file, including the one that wrote it; defaults to 2, with five core nodes to 3, and with seven to 4.":
     ["副本数", "集群中每个文件保存在多少个节点上（含写入它的节点）；默认为 2，五个核心节点时为 3，七个时为 4。"],
+  "covers: Which form of a compressed body is signed; the standard scheme signs both by default.":
+    ["签名范围", "对压缩请求体的哪种形式签名；standard 方案默认对两种形式都签名。"],
   "credentials_in: Whether the id and secret are sent with HTTP basic authentication or in the form body.":
     ["凭据位置", "ID 和密钥通过 HTTP 基本认证发送，还是放在表单中。"],
   "database: The database's name.": ["数据库", "数据库的名称。"],
@@ -262,13 +264,14 @@ export default {
     ["时间精度", "write_syntax 中时间戳的单位。选择 `s` 时，消息的时间会截断到秒。"],
   "prefix: The key prefix of the objects in the bucket.": ["对象前缀", "存储桶中对象键的前缀。"],
   "previous_secret: A second secret, used during rotation.": ["旧密钥", "轮换期间使用的第二个密钥。"],
-  "proto_ver: v4 is MQTT 3.1.1. Only with v5 can a broker refuse a single message.":
-    ["协议版本", "v4 即 MQTT 3.1.1。只有使用 v5 时，Broker 才能拒绝单条消息。"],
+  "proto_ver: auto uses v5, or v4 (MQTT 3.1.1) at a broker without it. Only with v5 can a broker refuse a single message.":
+    ["协议版本", "auto 使用 v5；对方 Broker 不支持时使用 v4（MQTT 3.1.1）。只有使用 v5 时，Broker 才能拒绝单条消息。"],
   "proxy: An HTTP proxy: `http://host:port`, optionally with `user:password@`.":
     ["代理", "HTTP 代理：`http://host:port`，可带 `user:password@`。"],
   "proxy: http:// or socks5h:// URL.": ["代理", "http:// 或 socks5h:// URL。"],
   "qos: The QoS of the subscription; 2 counts as 1, with a warning.": ["QoS", "订阅的 QoS；2 按 1 处理，并给出警告。"],
-  "qos: 0 when missing.": ["QoS", "值缺失时为 0。"],
+  "qos: Defaults to the QoS of the causing message, and to 1 for events and stateful results.":
+    ["QoS", "默认为触发它的消息的 QoS；事件和有状态规则的结果默认为 1。"],
   "qos: 0, 1 or 2.": ["QoS", "0、1 或 2。"],
   "qos: 0, 1, 2 or a template; a missing value is 1.": ["QoS", "0、1、2 或模板；值缺失时为 1。"],
   "qos: Of the reply.": ["QoS", "回复的 QoS。"],
