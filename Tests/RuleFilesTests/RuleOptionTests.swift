@@ -199,6 +199,48 @@ struct RuleOptionTests {
                 """) == [])
     }
 
+    @Test(arguments: [1, 2]) func `a republish has the QoS of its cause, and 1 for events and results`(version: Int) {
+        #expect(
+            failures(
+                """
+                version: \(version)
+                rules:
+                  message:
+                    sql: SELECT payload.q AS qos, payload FROM "a"
+                    actions: [{republish: {topic: inherited}}, {republish: {topic: written, qos: "${qos}"}}]
+                    tests:
+                      - input: {topic: a, qos: 2, payload: {}}
+                        expect: {published: [{qos: 2}, {qos: 2}]}
+                      - input: {topic: a, qos: 0, payload: {}}
+                        expect: {published: [{qos: 0}, {qos: 0}]}
+                      - input: {topic: a, qos: 1, payload: {q: 0}}
+                        expect: {published: [{qos: 1}, {qos: 0}]}
+                      - input: {topic: a, qos: 1, payload: {q: 2}}
+                        expect: {published: [{qos: 2}, {qos: 2}]}
+                  event:
+                    sql: SELECT * FROM "$events/session_subscribed"
+                    actions: [{republish: {topic: subscribed, payload: "${topic}"}}]
+                    tests:
+                      - input: {event: session_subscribed, qos: 0}
+                        expect: {published: [{qos: 1}]}
+                      - input: {event: session_subscribed, qos: 2}
+                        expect: {published: [{qos: 1}]}
+                  filtered:
+                    sql: SELECT payload FROM "b"
+                    on_change: [payload]
+                    actions: [{republish: {topic: changed}}]
+                    tests:
+                      - input: {topic: b, qos: 2, payload: x}
+                        expect: {published: [{qos: 2}]}
+                  result:
+                    sql: SELECT count(*) AS payload FROM "c" GROUP BY countwindow(1)
+                    actions: [{republish: {topic: counted}}]
+                    tests:
+                      - input: {topic: c, qos: 0}
+                        expect: {published: [{qos: 1}]}
+                """) == [])
+    }
+
     @Test func `a file's line is made by the file's own rules, its path too`() {
         #expect(
             failures(

@@ -283,10 +283,10 @@ def test_a_webhook_sends_and_signs_encoded_bytes(broker, client, receiver):
     )
 
 
-def test_encoded_bytes_are_base64_in_json_and_other_rules_are_unchanged(broker, client, receiver):
+def test_encoded_bytes_are_base64_in_json_and_marked_in_other_rules(broker, client, receiver):
     client(broker).publish_all("command/encoded", [b'{"a":1}', b"\xff"], 0)
     assert rows(receiver, "encoded", 1) == [{"cmd": b64(cbor2.dumps({"a": 1}))}]
-    assert rows(receiver, "released", 2) == [{"payload": '{"a":1}'}, {"payload": "\ufffd"}]
+    assert rows(receiver, "released", 2) == [{"payload": '{"a":1}'}, {"payload": "/w==", "payload_encoding": "base64"}]
 
 
 @pytest.mark.parametrize(

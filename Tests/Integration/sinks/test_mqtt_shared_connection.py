@@ -75,7 +75,10 @@ def exchange(client, node, remote, readers):
             ] * len(readers)
 
 
-@pytest.mark.parametrize("connector", [{"proto_ver": "v5"}, {"bridge_mode": True}, {"clientid": "site"}])
+@pytest.mark.parametrize(
+    "connector",
+    [{"proto_ver": "v5"}, {"proto_ver": "v4", "bridge_mode": True}, {"bridge_mode": True}, {"clientid": "site"}],
+)
 def test_the_same_topics_pass_both_ways_without_an_echo(sluice, client, remote, connector):
     reply = {"sql": 'SELECT * FROM "home/ask"', "actions": [{"republish": {"topic": "home/answer", "qos": 1}}]}
     node = sluice(rules=rules(remote, connector, rules={"reply": reply}))
@@ -99,7 +102,8 @@ def test_a_filtered_rule_sends_no_echo(sluice, client, remote):
 def test_no_local_holds_without_bridge_mode(sluice, client, closing, remote, is_refused):
     link = closing(Link(remote.port, refuses_bridges=is_refused))
     # A message that came back would go out again under a longer topic.
-    node = sluice(rules=rules(link, {} if is_refused else {"bridge_mode": False}, {"topic": "${topic}/x"}))
+    connector = {"proto_ver": "v4"} | ({} if is_refused else {"bridge_mode": False})
+    node = sluice(rules=rules(link, connector, {"topic": "${topic}/x"}))
     wait_for(lambda: is_connected(node))
     local, central = subscriber(client, node), subscriber(client, remote)
     client(node).publish_all("home/a", "11", 1)
@@ -115,7 +119,7 @@ def test_no_local_holds_without_bridge_mode(sluice, client, closing, remote, is_
 def test_no_local_holds_whether_or_not_a_bridge_gets_it(sluice, client, closing, remote, returns_messages, qos, retain):
     link = closing(Link(remote.port))
     link.ignores_bridges = returns_messages
-    node = sluice(rules=rules(link, action={"qos": "${qos}", "retain": "${flags.retain}"}))
+    node = sluice(rules=rules(link, {"proto_ver": "v4"}, {"qos": "${qos}", "retain": "${flags.retain}"}))
     local, central = subscriber(client, node), subscriber(client, remote)
     for connection in (1, 2):
         wait_for(lambda count=connection: len(link.bridge_flags) == count and is_connected(node))

@@ -106,9 +106,33 @@ def test_an_oversized_message_becomes_a_dead_letter_alone(bridge, client, closin
     wait_for_counters(broker, SINK, success=2, failed=1)
 
 
+def test_by_default_a_denied_row_is_no_success(bridge, client, closing):
+    remote = closing(Mosquitto(acl="topic read #\n")).start()
+    reader = client(remote)
+    reader.subscribe("up", qos=1)
+    broker = bridge(remote, topic="up")
+    client(broker).publish("in/a", "1", qos=1)
+    wait_for_alarm(broker, SINK, "not_authorized")
+    wait_for_counters(broker, SINK, success=0, failed=0)
+    remote.set_acl("topic readwrite #\n")
+    assert reader.message().payload == b"1"
+
+
+@pytest.mark.parametrize(
+    "refusal, levels",
+    [(b"\0\x01", [5, 4]), (b"\0\x84\0", [5, 4]), (b"\0\x02", [5, 4, 5, 4]), (None, [5, 4, 5, 4])],
+)
+def test_a_broker_without_version_5_gets_version_4(bridge, client, closing, refusal, levels):
+    cloud = closing(Cloud(refusal=refusal and packet(2, 0, refusal)))
+    broker = bridge(cloud)
+    client(broker, version=5).publish("in/a", "1", qos=1, properties={0x03: "text/plain"})
+    wait_for_counters(broker, SINK, success=1, retried=0)
+    assert ([message.payload for message in cloud.taken], cloud.levels) == ([b"1"], levels)
+
+
 def test_a_message_at_which_a_broker_of_version_4_disconnects_is_isolated(bridge, client, closing):
     remote = closing(Mosquitto("max_packet_size 1000")).start()
-    broker = bridge(remote)
+    broker = bridge(remote, proto_ver="v4")
     broker.ask("sinks pause", SINK)
     client(broker).publish_all("in/a", ["1", "x" * 2000, "3", "4"], 1)
     broker.ask("sinks resume", SINK)
@@ -126,7 +150,7 @@ def test_a_message_at_which_a_broker_of_version_4_disconnects_is_isolated(bridge
 )
 def test_a_broker_of_version_4_that_takes_nothing_causes_no_dead_letters(bridge, client, closing, option, keys, cause):
     remote = closing(Mosquitto(option)).start()
-    broker = bridge(remote, circuit_breaker={"open_for": "20ms"}, **keys)
+    broker = bridge(remote, proto_ver="v4", circuit_breaker={"open_for": "20ms"}, **keys)
     client(broker).publish_all("in/a", ["x" * 2000] * 10, 1)
     wait_for_alarm(broker, SINK, cause)
     wait_for(lambda: remote.log.count("New connection") > 30)
@@ -134,7 +158,7 @@ def test_a_broker_of_version_4_that_takes_nothing_causes_no_dead_letters(bridge,
 
 
 def test_max_packet_size_keeps_a_message_from_being_dropped_silently(bridge, client, closing):
-    broker = bridge(closing(Mosquitto("message_size_limit 1000")).start(), max_packet_size=1000)
+    broker = bridge(closing(Mosquitto("message_size_limit 1000")).start(), proto_ver="v4", max_packet_size=1000)
     client(broker).publish_all("in/a", ["1", "x" * 2000, "3"], 1)
     assert [letter["cause"] for letter in letters(broker, 1)] == ["MQTT packet_too_large"]
     wait_for_counters(broker, SINK, success=2, failed=1)
@@ -184,11 +208,12 @@ def test_a_broker_that_never_answers_qos_2_is_named(bridge, client, closing):
     wait_for_alarm(broker, SINK, "has not answered QoS 2", "set qos: 1")
 
 
-def test_a_backlog_at_qos_2_fits_the_window_of_mosquitto(bridge, client, closing):
+@pytest.mark.parametrize("version", ["v4", "auto"])
+def test_a_backlog_at_qos_2_fits_the_window_of_mosquitto(bridge, client, closing, version):
     remote = closing(Mosquitto()).start()
     reader = client(remote)
     reader.subscribe("up/#")
-    broker = bridge(remote, qos="${payload.qos}", payload="${payload.n}")
+    broker = bridge(remote, proto_ver=version, qos="${payload.qos}", payload="${payload.n}")
     broker.ask("sinks pause", SINK)
     client(broker).publish_all("in/a", [json.dumps({"n": n, "qos": 2 if n % 25 else 1}) for n in range(300)], 1)
     broker.ask("sinks resume", SINK)

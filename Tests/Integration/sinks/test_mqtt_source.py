@@ -219,11 +219,33 @@ def test_an_unreadable_message_is_counted_and_a_refused_bridge_is_shown(sluice, 
     cloud = closing(Cloud(greeting=greeting))
     broker = sluice(rules=rules(cloud, {"republish": {"topic": "${topic}"}}))
     wait_for(lambda: cloud.acknowledged == [1, 2, 3, 4, 5])
-    assert (source(broker)["received"], source(broker)["dropped"], cloud.levels) == (2, 3, [0x84, 4])
+    assert (source(broker)["received"], source(broker)["dropped"], cloud.levels) == (2, 3, [5, 0x84, 4] * 2)
     assert "without bridge mode" in source(broker)["status_reason"]
 
 
-@pytest.mark.parametrize("version", ["v4", "v5"])
+@pytest.mark.parametrize("outage, levels", [(1, [5, 4, 5]), (2, [5, 4, 5]), (3, [5, 4, 5, 4, 5])])
+def test_connections_that_an_outage_closes_do_not_end_in_version_4(sluice, faulty_receiver, closing, outage, levels):
+    cloud = closing(Cloud(level=5, outage=outage))
+    wait_for_status(sluice(rules=rules(cloud, hook(faulty_receiver()), connector={"bridge_mode": False})))
+    assert cloud.levels == levels
+
+
+def test_a_session_of_version_4_continues_with_the_same_retain_flags(sluice, client, remote, faulty_receiver):
+    receiver = faulty_receiver()
+    live = {"sql": f"SELECT payload {FROM} WHERE retain = false"}
+    broker = sluice(rules=rules(remote, hook(receiver), connector={"proto_ver": "v4"}, **live))
+    wait_for_status(broker)
+    publisher = client(remote)
+    for number in (1, 2):
+        broker.terminate()
+        broker.write_rules("in.yaml", rules(remote, hook(receiver), **live)["in.yaml"])
+        publisher.publish("down/a", str(number), qos=1, retain=True)
+        broker.start()
+        wait_for(lambda number=number: numbers(receiver) == [1, 2][:number])
+    assert re.findall(r" as sluice:down:\w+ \(p(\d)", remote.log) == ["2", "5", "5"]
+
+
+@pytest.mark.parametrize("version", ["v4", "v5", "auto"])
 def test_retained_messages_follow_updates_and_deletions(sluice, client, remote, version):
     def retained():
         reader = client(broker)

@@ -1,6 +1,8 @@
 """What robots and databases ask of a webhook: their signatures, `retry_when`, envelopes, and slow links."""
 
+import base64
 import contextlib
+import hmac
 import json
 import socket
 import threading
@@ -84,7 +86,7 @@ def signing(scheme: str) -> dict:
 
 @pytest.mark.parametrize("path, kept", [("", {}), ("/a?x=%26&sign=old&timestamp=1", {"x": "&"})])
 def test_dingtalk_signs_each_attempt_and_redirect(broker, faulty_receiver, path, kept):
-    answers = [(503, {"Retry-After": "0.02"}), (307, {"Location": "/moved?y=1"}), None]
+    answers = [(503, {"Retry-After": "0.02"}), (307, {"Location": "/moved?y=1"}), reply(errcode=0)]
     receiver = faulty_receiver(lambda request, number: answers[min(number, 2)])
     hook = Hook(broker, receiver.url + path, follow_redirects=1, **signing("dingtalk")).wait_for(success=1)
     broker.ask("sinks test", hook.id)
@@ -96,7 +98,7 @@ def test_dingtalk_signs_each_attempt_and_redirect(broker, faulty_receiver, path,
 
 
 def test_feishu_signs_inside_an_envelope_and_before_compression(broker, faulty_receiver):
-    receiver = faulty_receiver(lambda request, _: (200, {}, plain(request)))
+    receiver = faulty_receiver(lambda request, _: reply(code=0, echo=plain(request).decode()))
     batch = {"max_messages": 5, "envelope": {"timestamp": 1, "rows": "${rows}"}}
     hook = Hook(broker, receiver.url, [0, "茶"], batch=batch, compress="gzip", **signing("feishu")).wait_for(success=2)
     members = json.loads(plain(receiver.seen[0]), object_pairs_hook=list)
@@ -107,10 +109,37 @@ def test_feishu_signs_inside_an_envelope_and_before_compression(broker, faulty_r
 
 
 def test_a_body_that_cannot_take_feishu_s_signature_fails_alone(broker, faulty_receiver):
-    receiver = faulty_receiver()
+    receiver = faulty_receiver(lambda *_: reply(code=0))
     hook = Hook(broker, receiver.url, [[1], "text", {}], body="${n}", **signing("feishu")).wait_for(success=1, failed=2)
     assert [sorted(request.json) for request in receiver.seen] == [["sign", "timestamp"]]
     assert all("not a JSON object" in json.dumps(letter) for letter in hook.dead_letters())
+
+
+@pytest.mark.parametrize("scheme, member", [("dingtalk", "errcode"), ("feishu", "code")])
+def test_a_robot_s_error_code_is_no_success(broker, faulty_receiver, scheme, member):
+    receiver = faulty_receiver(lambda _, number: reply(**{member: 310000 if number == 0 else 0}))
+    Hook(broker, receiver.url, **signing(scheme)).wait_for(success=1)
+    assert len(receiver.seen) == 2
+
+
+@pytest.mark.parametrize(
+    "scheme, covers",
+    [("standard", None), ("standard", "compressed"), ("github", "compressed"), ("github", "uncompressed")],
+)
+def test_a_compressed_body_is_signed_in_the_forms_that_are_asked_for(broker, faulty_receiver, scheme, covers):
+    receiver = faulty_receiver()
+    sign = signing(scheme)["sign"] | ({"covers": covers} if covers else {})
+    Hook(broker, receiver.url, compress="gzip", sign=sign).wait_for(success=1)
+    request = receiver.seen[0]
+    forms = {"uncompressed": plain(request), "compressed": request.body}
+    bodies = [forms[covers]] if covers else list(forms.values())
+    if scheme == "github":
+        digest = hmac.digest(SECRET.encode(), bodies[0], "sha256")
+        assert request.headers["X-Hub-Signature-256"] == f"sha256={digest.hex()}"
+    else:
+        prefix = f"{request.headers['Webhook-Id']}.{request.headers['Webhook-Timestamp']}.".encode()
+        digests = [hmac.digest(SECRET.encode(), prefix + body, "sha256") for body in bodies]
+        assert request.headers["Webhook-Signature"].split() == [f"v1,{base64.b64encode(d).decode()}" for d in digests]
 
 
 def test_a_passing_error_costs_no_attempt_and_leaves_a_batch_almost_whole(broker, faulty_receiver):
@@ -266,6 +295,8 @@ def test_keys_that_cannot_work_are_refused(tmp_path):
         ({**signing("feishu"), "batch": {"max_messages": 2}}, "one JSON object"),
         ({**signing("feishu"), "method": "get"}, "one JSON object"),
         ({"sign": {**signing("dingtalk")["sign"], "previous_secret": "${env:SECRET}"}}, "carries one signature"),
+        ({**signing("github"), "compress": "gzip"}, "both forms of a compressed body"),
+        ({"sign": {"secret": "whsk_AAAA"}}, "Ed25519"),
         ({"retry_when": "body.errcode ="}, "retry_when: "),
     ]
     for number, (keys, _) in enumerate(cases):

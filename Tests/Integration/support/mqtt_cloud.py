@@ -14,20 +14,28 @@ class Cloud(socketserver.ThreadingTCPServer):
     """Speaks MQTT 3.1.1, knows no bridges and no sessions, and never answers QoS 2.
 
     `taken` has the messages for which `closes` was false, `levels` the protocol level of each CONNECT, and
-    `acknowledged` the identifiers of the client's PUBACKs. `greeting` follows each SUBACK. With `level=5`, it serves a
-    subscriber of MQTT 5 instead.
+    `acknowledged` the identifiers of the client's PUBACKs. `greeting` follows each SUBACK. With `level=5`, it also
+    serves a subscriber of MQTT 5. It answers another level with `refusal`, or closes the connection. It closes the
+    first `outage` connections in any case.
     """
 
     daemon_threads = True
 
     def __init__(
-        self, closes: Callable[[Message], bool] = lambda _: False, greeting: bytes = b"", level: int = 4
+        self,
+        closes: Callable[[Message], bool] = lambda _: False,
+        greeting: bytes = b"",
+        level: int = 4,
+        refusal: bytes | None = None,
+        outage: int = 0,
     ) -> None:
         super().__init__(("127.0.0.1", 0), _Connection)
         self.port = self.server_address[1]
         self.closes = closes
         self.greeting = greeting
         self.level = level
+        self.refusal = refusal
+        self.outage = outage
         self.taken: list[Message] = []
         self.levels: list[int] = []
         self.acknowledged: list[int] = []
@@ -54,17 +62,21 @@ class _Connection(socketserver.StreamRequestHandler):
 
     def answer(self, first: int, body: bytes) -> bytes | None:
         """None closes the connection."""
-        no_properties = b"\0" if self.server.level == 5 else b""
         match first >> 4:
             case 1:
                 self.server.levels.append(body[6])
-                return packet(2, 0, bytes(2) + no_properties) if body[6] == self.server.level else None
+                self.no_properties = b"\0" if body[6] == 5 else b""
+                if len(self.server.levels) <= self.server.outage:
+                    return None
+                if body[6] not in (4, self.server.level):
+                    return self.server.refusal
+                return packet(2, 0, bytes(2) + self.no_properties)
             case 3:
                 return self.take(first, body)
             case 4:
                 self.server.acknowledged.append(struct.unpack(">H", body)[0])
             case 8:
-                return packet(9, 0, body[:2] + no_properties + b"\x01") + self.server.greeting
+                return packet(9, 0, body[:2] + self.no_properties + b"\x01") + self.server.greeting
             case 12:
                 return packet(13, 0, b"")
         return b""

@@ -155,7 +155,8 @@ package struct ArchiveRowWriter {
     }
 
     private static func appendDetail(
-        _ key: Bytes, _ value: Value, keepsBytes: Bool = false, marksText: Bool = false, to output: OutputBuffer, _ mark: Int
+        _ key: Bytes, _ value: Value, keepsBytes: Bool = false, marksText: Bool = false, to output: OutputBuffer,
+        _ mark: Int
     )
         throws(EvaluationError)
     {
@@ -164,7 +165,8 @@ package struct ArchiveRowWriter {
         JSON.appendString(key, to: output)
         output.append(UInt8(ascii: ":"))
         try JSON.append(
-            value, to: output, undefinedAs: .null, keepsBytes: keepsBytes, marksText: marksText, limit: EvaluationLimits.maxRowBytes)
+            value, to: output, undefinedAs: .null, keepsBytes: keepsBytes, marksText: marksText,
+            limit: EvaluationLimits.maxRowBytes)
     }
 
     /// Such as `{"User-Property": {}}`.
