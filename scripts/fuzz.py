@@ -181,7 +181,8 @@ def a_websocket_session(rng: random.Random, number: int) -> list[bytes]:
 
 def fuzz_openings(seed: int, seconds: float) -> int:
     listeners = {"tcp": {"default": {"proxy_protocol": "auto", "proxy_protocol_timeout": "200ms"}}}
-    broker = Sluice({"log": {"level": "error"}, "listeners": listeners}, {"fuzz.yaml": RULE}, websocket=True).start()
+    config = {"log": {"level": "error"}, "allow_anonymous": True, "listeners": listeners}
+    broker = Sluice(config, {"fuzz.yaml": RULE}, websocket=True).start()
     number, end, recent = 0, time.monotonic() + seconds, []
     try:
         while time.monotonic() < end:

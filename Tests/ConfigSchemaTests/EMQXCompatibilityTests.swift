@@ -116,6 +116,21 @@ struct EMQXCompatibilityTests {
         #expect(settings.id == "jwt" && settings.shown["refresh_interval"] == 120)
     }
 
+    @Test(arguments: [
+        ("{}", false, "http"), ("{enable: false, cacertfile: c.pem}", false, "http"), ("{enable: true}", true, "https"),
+        ("{cacertfile: c.pem}", true, "https"), ("{verify: verify_peer}", true, "https"),
+        ("{verify: verify_none}", true, "http"), ("{enable: null, certfile: c.pem}", true, "https"),
+    ])
+    func `any key of a client's ssl turns TLS on`(ssl: String, isEnabled: Bool, scheme: String) throws {
+        let node = try #require(YAMLParser.parse(SourceFile(name: "ssl", text: ssl)).documents.first)
+        var context = ReadContext()
+        let values = KeySection.fields("ssl") { ClientTLSSettings($0) }.read(node, &context)
+        let settings = ClientTLSSettings(KeySection(values))
+        #expect(settings.isEnabled == isEnabled)
+        #expect(settings.securing("http://a/") == "\(scheme)://a/")
+        #expect(values.flatMap { ConfigReport($0).json("enable") } == "\(isEnabled)")
+    }
+
     @Test(arguments: ["versions: [tlsv1.3]", "ciphers: [TLS_AES_256_GCM_SHA384]", "depth: 1"])
     func `a TLS restriction that would not be applied is an error`(key: String) {
         let entry = "{mechanism: password_based, backend: http, url: \"https://a/\", ssl: {\(key)}}"

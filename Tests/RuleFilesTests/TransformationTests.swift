@@ -90,6 +90,19 @@ struct TransformationTests {
         #expect(found.count == 1 && found[0].contains("the transformation t1 has failed: \(reason)"), "\(found)")
     }
 
+    @Test(arguments: [
+        ("username", nil as String?), ("upper(clientid)", nil), ("client_attrs.site", nil),
+        ("coalesce(username, 'guest')", nil), ("maps.get('site', client_attrs)", nil),
+        ("client_attrs.floor", "first"), ("replace(username, '/', '_')", "ann_lab"),
+        ("nth(2, tokens(clientid, '/'))", "7"),
+    ])
+    func `a slash in a name adds no level to the topic`(name: String, level: String?) {
+        let input = "{topic: t/1, username: ann/lab, clientid: c/7, client_attrs: {site: a/b, floor: first}, payload: {}}"
+        let expect = level.map { "{published: {topic: u/\($0)/t/1}}" } ?? "{error: transformation_failed}"
+        let operations = set("topic", "concat(['u/', \(name), '/', topic])")
+        #expect(outcome(file("\(operations), \(test(expect, input: input))")) == [])
+    }
+
     @Test func `a value that doubles with each operation ends at the limit`() {
         let operations = Array(repeating: "{key: payload.a, value: '[payload, payload]'}", count: 200)
         let entry = "operations: [\(operations.joined(separator: ", "))], \(test("{error: transformation_failed}"))"

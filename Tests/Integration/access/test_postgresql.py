@@ -228,7 +228,7 @@ def test_a_missing_table_raises_an_alarm_at_the_start(sluice, database):
 
 
 def test_tls_without_verification_still_encrypts(sluice, database):
-    ssl = {"enable": True, "verify": "verify_none"}
+    ssl = {"verify": "verify_none"}
     entry = authenticator(database, "", ssl=ssl, password_hash_algorithm={"name": "plain"})
     entry["query"] = "SELECT 'pw' AS password FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl"
     assert login(sluice(config={"authentication": [entry]}, env=database.environment), "ada") == 0

@@ -22,9 +22,6 @@ OPEN_ROUTES = {
     ("GET", "/api/v5/setup"),
     ("POST", "/api/v5/setup"),
     ("GET", "/api/v5/load_rebalance/availability_check"),
-    ("GET", "/api/v5/prometheus/stats"),
-    ("GET", "/api/v5/prometheus/auth"),
-    ("GET", "/api/v5/prometheus/data_integration"),
 }
 # By `x-permission`. `host` needs dashboard.allow_host_access.
 PERMITTED = {

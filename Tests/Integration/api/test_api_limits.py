@@ -21,7 +21,7 @@ TOO_LARGE = (413, "EXCEED_LIMIT")
 @pytest.fixture(scope="module")
 def node():
     probes = free_port()
-    config = {"health": {"listen": f"127.0.0.1:{probes}"}, "prometheus": {"enable_basic_auth": True}}
+    config = {"health": {"listen": f"127.0.0.1:{probes}"}, "prometheus": {"enable_basic_auth": False}}
     with brokers() as start:
         node = serve(start, config=config)
         node.probes = probes
@@ -103,16 +103,16 @@ def test_pipelined_requests_get_one_response_from_probes_and_all_from_the_api(no
     API(node.probes).expect(404, "GET", "clients")
 
 
-def test_prometheus_pages_can_require_a_key(node):
+def test_prometheus_pages_need_a_key_unless_configured_otherwise(node, nodes):
     for page in PAGES:
-        node.api.using(None).expect(401, "GET", f"prometheus/{page}")
-        node.api.role("viewer").get(f"prometheus/{page}")
+        nodes[0].api.using(None).expect(401, "GET", f"prometheus/{page}")
+        node.api.using(None).get(f"prometheus/{page}")
 
 
 @pytest.mark.parametrize("mode", ["node", "all_nodes_aggregated", "all_nodes_unaggregated"])
 def test_every_metric_of_emqxs_pages_has_help(nodes, mode):
     for page in PAGES:
-        assert_has_help(nodes[0].api.using(None).get(f"prometheus/{page}", mode=mode))
+        assert_has_help(nodes[0].api.get(f"prometheus/{page}", mode=mode))
 
 
 def test_every_metric_of_the_own_page_has_help(cluster, faulty_receiver):

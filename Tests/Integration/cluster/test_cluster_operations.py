@@ -210,7 +210,7 @@ def test_a_node_that_leaves_sends_its_clients_away_first(cluster):
 
 def test_nodes_find_each_other_by_service_records(cluster):
     with NameServer() as names:
-        found = {"cluster": {"discovery_strategy": "dns", "dns": {
+        found = {"cluster": {"discovery_strategy": "dns", "expected_cores": 2, "dns": {
             "name": "_sluice._tcp.plant.test", "record_type": "srv", "server": names.address}}}
         nodes = [cluster(name, config=found) for name in ("n1", "n2")]
         # Nobody is known yet: they say so, and go on trying.
@@ -226,7 +226,8 @@ def test_nodes_find_each_other_by_addresses_alone(cluster):
     port = free_port()
     with NameServer() as names:
         names.hosts["plant.test"] = "127.0.0.7"
-        found = {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "a", "server": names.address}}
+        dns = {"name": "plant.test", "record_type": "a", "server": names.address}
+        found = {"discovery_strategy": "dns", "dns": dns, "expected_cores": 1}
         nodes = [cluster(f"n{number}", config={
             "node": {"name": f"n{number}@127.0.0.{number}"},
             "cluster": {**found, "listen": f"127.0.0.{number}:{port}", "advertise": f"127.0.0.{number}:{port}"}}) for number in (7, 8)]
@@ -246,7 +247,8 @@ def test_nodes_find_each_other_by_ipv6_addresses_alone(cluster):
     """Loopback has one such address: the node that the record names has it, and the other one, at the same port, joins that one."""
     port = free_port()
     with NameServer() as names:
-        found = {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "aaaa", "server": names.address}}
+        dns = {"name": "plant.test", "record_type": "aaaa", "server": names.address}
+        found = {"discovery_strategy": "dns", "dns": dns, "expected_cores": 1}
         nodes = [cluster(node, config={"cluster": {**found, "listen": f"{host}:{port}", "advertise": f"{host}:{port}"}})
                  for node, host in [("n1", "[::1]"), ("n2", "127.0.0.1")]]
         wait_for(lambda: "no AAAA records" in nodes[1].ctl("cluster", "discovery").stdout, 10, "the reason")
@@ -538,7 +540,8 @@ def test_nodes_that_have_all_moved_at_once_find_each_other_by_dns(cluster):
             names.hosts["host.test"] = "127.0.0.1"
             names.services["plant.test"] = [("host.test", int(node.mesh.rpartition(":")[2])) for node in nodes]
 
-        found = {"cluster": {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "srv", "server": names.address}}}
+        dns = {"name": "plant.test", "record_type": "srv", "server": names.address}
+        found = {"cluster": {"discovery_strategy": "dns", "dns": dns, "expected_cores": 3}}
         nodes = [cluster(name, config=found) for name in ("n1", "n2", "n3")]
         announce(nodes)
         wait_for_nodes(nodes, 3)

@@ -88,9 +88,23 @@ def test_a_name_server_that_fails_founds_no_cluster(cluster):
     with socket.socket(type=socket.SOCK_DGRAM) as closed:
         closed.bind(("127.0.0.1", 0))
         dns = {"name": "plant.test", "server": f"127.0.0.1:{closed.getsockname()[1]}"}
-    node = cluster("n1", config={"cluster": {"discovery_strategy": "dns", "dns": dns}})
+    node = cluster("n1", config={"cluster": {"discovery_strategy": "dns", "dns": dns, "expected_cores": 1}})
     node.wait_for_output("Discovery found no nodes")
     holds_for(lambda: state(node) == "discovering", 1, "that it waits")
+
+
+def test_without_expected_cores_dns_discovery_joins_a_cluster_but_founds_none(cluster):
+    with NameServer() as names:
+        names.hosts["host.test"] = "127.0.0.1"
+        found = {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "srv", "server": names.address}}
+        founder = cluster("n2", config={"cluster": found | {"expected_cores": 1}})
+        wait_for(lambda: state(founder) != "discovering", what="the founding")
+        node = cluster("n1", config={"cluster": found})
+        names.services["plant.test"] = [("host.test", int(node.mesh.split(":")[1]))]
+        node.wait_for_output("cluster.expected_cores.*accepts no clients")
+        assert state(node) == "discovering"
+        names.services["plant.test"].append(("host.test", int(founder.mesh.split(":")[1])))
+        wait_for_nodes([founder, node], 2)
 
 
 def test_a_second_cluster_raises_an_alarm_until_the_two_are_merged(cluster):

@@ -98,7 +98,7 @@ def test_the_header_of_nginx_to_a_listener_that_does_not_expect_it_is_said(sluic
 
 @pytest.mark.parametrize("forwarded", [None, "203.0.113.9", "1.1.1.1, 203.0.113.9"])
 def test_websockets_pass_and_show_the_clients_address(sluice, nginx, topic, forwarded):
-    broker = sluice(websocket=True)
+    broker = sluice({"allow_anonymous": True}, websocket=True)
     proxy = nginx("websocket", broker)
     identity = unique("nx")
     messages = []

@@ -161,7 +161,7 @@ def test_no_address_has_more_connections_than_it_may(sluice, kind):
 
 
 def test_clients_behind_a_proxy_are_counted_by_their_own_addresses(sluice):
-    settings = {"max_connections_per_address": 2}
+    settings = {"max_connections_per_address": 2, "allow_anonymous": True}
     broker = sluice({"listeners": {"tcp": {"default": {**settings, "proxy_protocol": "auto"}}, "ws": {"default": settings}}}, websocket=True)
     behind = [Behind(broker.port, v2(f"192.0.2.{number}")) for number in (1, 1, 2, 2)]
     with pytest.raises((Closed, ConnectionError)):
@@ -275,7 +275,7 @@ def test_a_missing_socket_directory_is_named(sluice, tmp_path):
 
 def test_a_proxy_on_a_unix_socket_is_trusted(sluice, tmp_path):
     path = tmp_path / "s"
-    broker = with_socket(sluice, path, proxy_protocol="on", proxy_trusted_addresses=[])
+    broker = with_socket(sluice, path, proxy_protocol="on", proxy_trusted_addresses=[], allow_anonymous=True)
     with UnixClient(path, broker.port, v2()) as client:
         assert broker.ctl_json("clients", "show", client.client_id)["peername"] == "192.0.2.1:40001"
 

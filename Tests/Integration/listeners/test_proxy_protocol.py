@@ -15,7 +15,7 @@ HEADERS = {"v1": v1(), "v2": v2()}
 
 
 def listener(mode, **options) -> dict:
-    return {"listeners": {"tcp": {"default": {"proxy_protocol": mode, **options}}}}
+    return {"listeners": {"tcp": {"default": {"proxy_protocol": mode, "allow_anonymous": True, **options}}}}
 
 
 def peer(broker, client_id: str) -> str:
@@ -52,6 +52,18 @@ def test_a_header_may_come_in_pieces_and_with_what_follows_it(sluice, version):
         with Behind(broker.port, header, pieces=pieces) as behind:
             assert peer(broker, behind.client_id) == "192.0.2.1:40001"
             behind.ping()
+
+
+def test_a_remote_client_of_a_loopback_listener_needs_a_login(sluice):
+    broker = sluice(listener("on", allow_anonymous=False))
+    for header in (v1(), v2(), v2("2001:db8::7", "2001:db8::8")):
+        with Behind(broker.port, header, accept=False) as remote:
+            assert remote.expect_other(CONNACK)[1][1] == 5
+    line = broker.wait_for_output("cause=remote_without_login.*").group()
+    assert "allow_anonymous: true" in line
+    for header in (v1("127.0.0.9"), v2("::1", "::1")):
+        with Behind(broker.port, header) as local:
+            local.ping()
 
 
 def test_auto_takes_clients_without_a_header_too(sluice):
@@ -156,7 +168,8 @@ def test_places_are_counted_with_headers_and_without(sluice):
 def test_the_header_stands_in_front_of_tls(sluice, certificates):
     port = free_port()
     files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
-    broker = sluice({"listeners": {"ssl": {"default": {"bind": f"127.0.0.1:{port}", "proxy_protocol": "auto", "ssl_options": files}}}})
+    secured = {"bind": f"127.0.0.1:{port}", "proxy_protocol": "auto", "ssl_options": files}
+    broker = sluice({"allow_anonymous": True, "listeners": {"ssl": {"default": secured}}})
     context = ssl.create_default_context(cafile=certificates / "ca.pem")
     for header, expected in [(v1(), "192.0.2.1:40001"), (v2(), "192.0.2.1:40001"), (b"", "127.0.0.1:")]:
         secure = Client(port, unique("tls"), connect=False)

@@ -168,6 +168,18 @@ def test_the_name_in_the_certificate_can_be_the_user_and_the_client(sluice, cert
         TLSClient(port, trusting(certificates), username="nobody")
 
 
+def test_verify_peer_requires_the_certificate_where_nothing_else_authenticates(sluice, certificates):
+    verifying = {"cacertfile": str(certificates / "ca.pem"), "verify": "verify_peer"}
+    broker, port = start(sluice, certificates, **verifying)
+    TLSClient(port, trusting(certificates, "client")).close()
+    with pytest.raises(AssertionError, match="CONNACK 0x5"):
+        TLSClient(port, trusting(certificates))
+    broker.wait_for_output("cause=no_certificate .*fail_if_no_peer_cert")
+
+    _, optional = start(sluice, certificates, **verifying, fail_if_no_peer_cert=False)
+    TLSClient(optional, trusting(certificates)).close()
+
+
 def test_names_in_old_certificates_stay_two_names(sluice, certificates):
     """Older authorities write Latin 1 (T61String): its letters must not all become the same one."""
     (certificates / "latin.cnf").write_text("[req]\nstring_mask = nombstr\ndistinguished_name = name\n[name]\n")

@@ -208,6 +208,40 @@ def test_endless_headers_are_refused(sluice):
     (["10.0.0.0/8"], "203.0.113.9", "127.0.0.1:"), ([], "203.0.113.9", "127.0.0.1:"),
 ])
 def test_the_address_of_a_client_comes_from_trusted_proxies_alone(sluice, trusted, header, expected):
-    broker = broker_with(sluice, {} if trusted is None else {"proxy_trusted_addresses": trusted})
+    broker = broker_with(sluice, {"allow_anonymous": True} | ({} if trusted is None else {"proxy_trusted_addresses": trusted}))
     with WebSocketClient(broker.ws_port, upgrade=request(X_Forwarded_For=header, X_Forwarded_Port="40001")) as client:
         assert broker.ctl_json("clients", "show", client.client_id)["peername"].startswith(expected)
+
+
+def test_an_open_loopback_listener_refuses_proxied_remote_clients(sluice):
+    broker = broker_with(sluice)
+    remote = [{"X_Forwarded_For": hops} for hops in ("203.0.113.9", "127.0.0.1, 10.0.0.2", "unknown")]
+    remote += [{"X_Real_IP": "203.0.113.9"}, {"Forwarded": 'for=127.0.0.1, proto=https;For="[2001:db8::1]:80"'}]
+    for headers in remote:
+        with pytest.raises(AssertionError, match="CONNACK 0x5"):
+            WebSocketClient(broker.ws_port, upgrade=request(**headers))
+    for headers in ({"X_Forwarded_For": "127.0.0.2, ::1"}, {"Forwarded": 'for="[::1]:80";proto=https'}):
+        with WebSocketClient(broker.ws_port, upgrade=request(**headers)) as local:
+            local.ping()
+
+
+def test_an_open_loopback_listener_refuses_foreign_origins(sluice):
+    broker = broker_with(sluice)
+    for origin in ("http://localhost:3000", "https://127.0.0.1", "http://[::1]:8080", "http://app.localhost"):
+        assert status(broker.ws_port, request(Origin=origin)) == 101
+    for origin in ("https://app.example", "null", "http://127.0.0.1.app.example", "http://localhost.app.example"):
+        assert status(broker.ws_port, request(Origin=origin)) == 400
+    # After DNS rebinding, a page's origin is the request's host.
+    rebound = request(Origin="http://app.example:8083").replace(b"Host: localhost", b"Host: app.example:8083")
+    assert status(broker.ws_port, rebound) == 400
+    broker.wait_for_output("origin is not allowed; add it to websocket.check_origins")
+
+
+@pytest.mark.parametrize("listener, options", [
+    ({"allow_anonymous": True}, {}), ({"authentication": [{"mechanism": "password_based"}]}, {}),
+    ({}, {"check_origin_enable": False}), ({}, {"check_origins": ["https://app.example"]}),
+])
+def test_a_login_or_a_setting_admits_a_foreign_origin(sluice, listener, options):
+    broker = broker_with(sluice, listener, **options)
+    assert status(broker.ws_port, request(Origin="https://app.example")) == 101
+    assert status(broker.ws_port, request(Origin="https://other.example")) == (400 if "check_origins" in options else 101)

@@ -102,6 +102,7 @@ def test_the_reference_lists_exactly_the_codes():
 
 def test_no_finding_is_hidden_by_a_namesake_or_an_optional_proxy(sluice, client):
     config = {"mqtt": {"max_mqueue_len": 1}, "listeners": {"tcp": {"default": {"proxy_protocol": "auto"}}}}
+    config["allow_anonymous"] = True
     node = sluice(config, {"a.yaml": 'version: 1\nrules:\n  pump: {sql: SELECT int(payload) AS n FROM "t"}\n'})
     pump = client(node, "pump", clean=False)
     pump.subscribe("t", qos=1)
@@ -156,6 +157,7 @@ def test_a_chain_without_its_intermediate_and_a_proxy_that_is_not_trusted(sluice
         "ssl_options": {"certfile": "leaf.pem", "keyfile": "leaf.key"},
         "proxy_protocol": "on",
         "proxy_trusted_addresses": ["127.0.0.2"],
+        "allow_anonymous": True,
     }
     node.settings = merge(node.settings, {"listeners": {"ssl": {"proxied": listener}}})
     configure(node)

@@ -307,7 +307,7 @@ def test_bad_keys_are_refused_at_their_place(tmp_path):
         ({"proxy": "socks5h://proxy:1080"}, "only HTTP proxies are supported"),
         ({"proxy": f"http://site:{SECRET}@proxy"}, "percent-encode"),
         ({"proxy": f"http://site:{ENCODED_SECRET}@proxy"}, "holds a secret in the file itself"),
-        ({"ssl": {"alpn": ["mqtt"]}}, "alpn needs TLS"),
+        ({"ssl": {"enable": False, "alpn": ["mqtt"]}}, "alpn needs TLS"),
         ({"ssl": {"enable": True, "alpn": ["x" * 256]}}, "at most 255 bytes"),
         ({"ssl": {"server_name_indication": "a b"}}, "auto, disable or a host name"),
         ({"will": {"payload": "x"}}, 'needs the key "topic"'),

@@ -40,6 +40,18 @@ def numbers(requests, clientid):
     return [r.json["n"] for r in requests if r.json["clientid"] == clientid]
 
 
+@pytest.mark.parametrize(("tls", "is_secure"), [
+    ("cacertfile: {ca}", True), ("enable: true, verify: verify_none", True),
+    ("enable: false, cacertfile: {ca}", False), ("verify: verify_none", False),
+])
+def test_a_written_protection_applies_to_an_http_url(sluice, client, certificates, receiver, faulty_receiver, tls, is_secure):
+    hook = receiver() if is_secure else faulty_receiver()
+    text = rule(hook, tls.format(ca=certificates / "ca.pem"), version="1.1").replace("https://", "http://")
+    broker = sluice(rules={"hook.yaml": text})
+    publish(client(broker), 1)
+    wait_for(lambda: broker.sink("http:hook")["success"] == 1)
+
+
 REFUSALS = {
     "an authority that the system does not know": ("server", "", "unable to get local issuer certificate"),
     "another authority": ("server", "cacertfile: {stranger}", "unable to get local issuer certificate"),
