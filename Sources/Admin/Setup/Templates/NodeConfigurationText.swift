@@ -206,10 +206,6 @@ struct NodeConfigurationText {
         # Create rules in the dashboard, or save rule files in this folder. A change is applied within a second\(plan.isCluster ? ", on all nodes" : "").
         rules:
           paths: [rules]
-
-        # The metrics on the dashboard's port need an API key.
-        prometheus:
-          enable_basic_auth: true
         """
     }
 
