@@ -278,7 +278,7 @@ def asking_for_certificates(tmp_path):
     """The certificates' folder, and a port with its listener."""
     folder, port = make_certificates(tmp_path), free_port()
     options = {"certfile": str(folder / "server.pem"), "keyfile": str(folder / "server.key"),
-               "cacertfile": str(folder / "ca.pem"), "verify": "verify_peer"}
+               "cacertfile": str(folder / "ca.pem"), "verify": "verify_peer", "fail_if_no_peer_cert": False}
     return folder, port, {"ssl": {"default": {"bind": f"127.0.0.1:{port}", "ssl_options": options}}}
 
 
