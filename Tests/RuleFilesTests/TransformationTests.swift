@@ -97,7 +97,8 @@ struct TransformationTests {
         ("nth(2, tokens(clientid, '/'))", "7"),
     ])
     func `a slash in a name adds no level to the topic`(name: String, level: String?) {
-        let input = "{topic: t/1, username: ann/lab, clientid: c/7, client_attrs: {site: a/b, floor: first}, payload: {}}"
+        let input =
+            "{topic: t/1, username: ann/lab, clientid: c/7, client_attrs: {site: a/b, floor: first}, payload: {}}"
         let expect = level.map { "{published: {topic: u/\($0)/t/1}}" } ?? "{error: transformation_failed}"
         let operations = set("topic", "concat(['u/', \(name), '/', topic])")
         #expect(outcome(file("\(operations), \(test(expect, input: input))")) == [])

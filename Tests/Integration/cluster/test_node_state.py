@@ -96,12 +96,13 @@ def test_a_name_server_that_fails_founds_no_cluster(cluster):
 def test_without_expected_cores_dns_discovery_joins_a_cluster_but_founds_none(cluster):
     with NameServer() as names:
         names.hosts["host.test"] = "127.0.0.1"
-        found = {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "srv", "server": names.address}}
+        dns = {"name": "plant.test", "record_type": "srv", "server": names.address}
+        found = {"discovery_strategy": "dns", "dns": dns}
         founder = cluster("n2", config={"cluster": found | {"expected_cores": 1}})
         wait_for(lambda: state(founder) != "discovering", what="the founding")
         node = cluster("n1", config={"cluster": found})
         names.services["plant.test"] = [("host.test", int(node.mesh.split(":")[1]))]
-        node.wait_for_output("cluster.expected_cores.*accepts no clients")
+        node.wait_for_output("warning.*cluster.expected_cores.*accepts no clients")
         assert state(node) == "discovering"
         names.services["plant.test"].append(("host.test", int(founder.mesh.split(":")[1])))
         wait_for_nodes([founder, node], 2)

@@ -147,12 +147,16 @@ package final class ClusterDiscovery: @unchecked Sendable {
         guard addresses != nil else { return }
         if let reason {
             guard note("waiting to join or create the cluster: \(reason)") else { return }
-            return logger.notice(
+            return logger.log(
+                level: lacksExpectedCores ? .warning : .notice,
                 "The node accepts no clients until it is in a cluster.", metadata: ["reason": "\(reason)"])
         }
         let names = Set(candidates.map(\.name)).sorted().joined(separator: ", ")
         _ = note(candidates.isEmpty ? "no other node responds" : "waiting for \(names) to join")
     }
+
+    /// A DNS answer may list only some of the cores, and each such part would create a cluster.
+    private var lacksExpectedCores: Bool { node.options.role == .core && strategy == "dns" && expectedCores == nil }
 
     /// - Returns: why the node stays pending.
     private func foundIfPossible(_ answers: [String: DiscoveryChoice.Answer]) -> String? {
@@ -160,8 +164,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
         let decision: DiscoveryChoice.Founding =
             if options.role == .replicant {
                 .wait("no core that belongs to a cluster responds")
-            } else if strategy == "dns", expectedCores == nil {
-                // A DNS answer may list only some of the cores, and each such part would create a cluster.
+            } else if lacksExpectedCores {
                 .wait("DNS discovery creates a cluster only with cluster.expected_cores; set it to the number of cores")
             } else {
                 DiscoveryChoice.founding(
