@@ -62,7 +62,8 @@ def test_a_node_starts_on_the_output_and_delivers_a_webhook(imported, sluice, cl
     result.check()
     rules = result.read("rules/hot.yaml")
     assert '    sql: |\n      SELECT clientid, payload.t AS t\n        FROM "plant/#"\n' in rules
-    assert not [word for word in ("connect_timeout", "method", "qos", "content-type", "ssl", "s3cret") if word in rules]
+    assert not [word for word in ("connect_timeout", "method", "content-type", "ssl", "s3cret") if word in rules]
+    assert '"${qos}"' in rules, "a selected qos column decides, as in EMQX"
     assert "mqtt:\n  max_inflight: 64\n" in result.read() and "session_expiry_interval" not in result.read()
     assert "emqx.conf" in result.notes("mqtt.max_inflight") and result.status("sysmon") == "imported"
     secrets = list((result.out / "secrets").iterdir())

@@ -101,6 +101,13 @@ def test_a_variable_replaces_a_header_of_another_case(imported):
     [
         ("", "5.8.6", "authorization", "no_match: allow\n  allow_remote_sys: true", "no_match: deny"),
         ("authorization.sources = []", "5.8.6", "authorization", "allow_remote_sys: true", "allow_remote_sys: false"),
+        (
+            'authorization {no_match = deny, sources = [{type = file, rules = "{allow, all}."}]}',
+            "5.8.6",
+            "authorization.sources.1",
+            "no_match: deny",
+            "{permission: deny}",
+        ),
         ("", "5.8.1", "authorization", "match_dollar: true", "match_dollar: false"),
         ("", "6.2.1", "prometheus", "enable_basic_auth: false", "enable_basic_auth: true"),
         (

@@ -195,10 +195,12 @@ final class AuthorizationConverter {
                 if converter.needsNoConversion(terms.map(\.term)) {
                     original = String(validating: list.bytes, as: UTF8.self)
                 }
-                if source.isEnabled, let last = rules.first(where: { $0.keys == ["permission"] }) {
-                    isExhaustive = true
-                    if last["permission"]?.text == "allow" { draft.risks.append(.allowsAll) }
+                if source.isEnabled, rules.contains(where: { $0.keys == ["permission"] }) { isExhaustive = true }
+                let last = rules.first {
+                    $0.keys.allSatisfy(["permission", "topics", "match_dollar"].contains)
+                        && $0["topics"]?.items.contains { $0.text == "#" } != false
                 }
+                if last?["permission"]?.text == "allow" { draft.risks.append(.allowsAll) }
             }
         } catch {
             draft.blockers.append((error as? ImportFailure)?.problem.headline ?? "\(error)")
