@@ -6,8 +6,8 @@ import RuleEngine
 ///
 ///     is publish · id · received at · is reply authorized · mountpoint · properties · echoes · columns
 package struct FilteredMessage {
-    /// The columns that functions such as `qos()` read, and that the source does not have.
-    private static let storedColumns: [Column] = [.qos, .id, .username, .peerhost, .payload]
+    /// The columns that a republish and functions such as `qos()` read, and that the source does not have.
+    private static let storedColumns: [Column] = [.qos, .event, .id, .username, .peerhost, .payload]
 
     /// False for an event, also one about a message.
     package var isPublish = false
