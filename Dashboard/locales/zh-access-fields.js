@@ -77,4 +77,6 @@ export default {
   "verify: Whether the server is verified.": ["验证服务器证书", "是否验证服务器的证书。"],
   "verify_claims: Claims and their required values; placeholders are allowed.":
     ["验证的声明", "声明及其必须具有的值，可含占位符。"],
+  "verify_sub: Whether the user name must be the token's `sub`, unless `verify_claims` checks one of the two.":
+    ["用户名须为 sub", "用户名是否必须等于令牌的 `sub`；`verify_claims` 已检查二者之一时不适用。"],
 };

@@ -55,9 +55,8 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
     tab.confirm("Save")
     tab.link("Access rules").click()
     expect(tab.row(USER)).to_contain_text(f"Deny · Publish and subscribe · own/{MARKUP}")
-    tab.click("Apply these rules")
     tab.shows("These rules apply. Authorizers, in order: {names}.", names="Built-in rules")
-    tab.submit("Deny by default", {}, "Deny by default")
+    tab.shows("If no rule applies, the request is denied.")
 
     with connect(lone_node) as device:
         tab.go("clients", MARKUP)
@@ -95,7 +94,7 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
 def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, language):
     with brokers() as start:
         inner = {"bind": "127.0.0.1:0", "enable_authn": False, "mountpoint": "${clientid}/"}
-        node = serve(start, config={"listeners": {"tcp": {"inner": inner}}})
+        node = serve(start, config={"listeners": {"tcp": {"inner": inner}}, "allow_unverified_names": True})
         tab = open_tab(node, language)
         with Client(node.port, "anonymous") as anonymous:
             tab.go("access")
@@ -117,7 +116,6 @@ def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, l
         expect(tab.dialog).to_contain_text("user_id_type: clientid")
         tab.confirm("Save")
         expect(tab.row(USER)).to_contain_text(tab.t("Trusts an unverified name"))
-        tab.click("Apply these rules")
         tab.shows("Rules of these authorizers trust an unverified name: {names}.", names=tab.t("Built-in rules"))
         tab.shows("A mountpoint trusts an unverified name.")
 

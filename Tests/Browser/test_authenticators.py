@@ -140,7 +140,10 @@ def test_an_authorizer_is_tested_added_and_removed(lone_node, open_tab):
     tab.submit("Save", {}, "Add")
     expect(tab.row("Rule list")).to_be_visible()
     with Client(lone_node.port, "c", version=5) as client:
-        assert suback(client, "closed") == [NOT_AUTHORIZED]
+        assert suback(client, "closed", "other") == [NOT_AUTHORIZED] * 2
+        tab.submit("Allow by default", {}, "Allow by default")
+        tab.shows("If no rule applies, the request is allowed.")
+        assert suback(client, "closed", "other") == [NOT_AUTHORIZED, 0]
         switch(tab, "Rule list").click()
         tab.shows("It is the last authorizer, and the default is to allow.")
         tab.field(CONSENT).check()

@@ -100,6 +100,8 @@ export default {
   Format: "格式",
   "If invalid": "无效时",
   "If no rule applies, the request is allowed.": "没有规则匹配时，请求将被允许。",
+  "The first rule or authorizer changes that to deny, unless you have chosen allow.":
+    "添加第一条规则或第一个授权器后将改为拒绝，除非你已明确选择允许。",
   "If no rule applies, the request is denied.": "没有规则匹配时，请求将被拒绝。",
   "Import users": "导入用户",
   Import: "导入",
@@ -268,6 +270,7 @@ export default {
   "There is no authenticator.": "没有认证器。",
   "These rules apply to all clients:": "以下规则适用于所有客户端：",
   "These rules apply. Authorizers, in order: {names}.": "这些规则已生效。授权器顺序：{names}。",
+  "These rules apply once you save one.": "保存一条规则后，这些规则即生效。",
   "These rules have no effect yet.": "这些规则尚未生效。",
   "These rules read it: {rules}. Change or delete them first.":
     "以下规则正在读取它：{rules}。请先修改或删除这些规则。",

@@ -59,7 +59,9 @@ export function authorizerList({ signal }) {
   /** @param {[Chains, { no_match: string }, Gathered<Record<string, number>>]} answers */
   const view = ([chains, settings, metrics]) => {
     const order = t("They are asked in this order, and the first with a rule for a request decides.");
-    const explanation = [h("p", { class: "muted" }, order), defaultState(settings.no_match === "allow", refresh)];
+    const hasAuthorizer = chains.shared.some(({ entries }) => entries.length > 0);
+    const fallback = defaultState(settings.no_match === "allow", hasAuthorizer, refresh);
+    const explanation = [h("p", { class: "muted" }, order), fallback];
     return [decisions(metrics), chainCards(chains, explanation, refresh)];
   };
   /** @type {ReturnType<typeof liveRegion>} */

@@ -40,7 +40,7 @@ function sourceState(sources, refresh) {
     h(
       "div",
       { class: "row between" },
-      t("These rules have no effect yet."),
+      disabled ? t("These rules have no effect yet.") : t("These rules apply once you save one."),
       session.isAdministrator && button(t("Apply these rules"), enable),
     ),
   );
@@ -48,9 +48,10 @@ function sourceState(sources, refresh) {
 
 /**
  * @param {boolean} allows
+ * @param {boolean} hasAuthorizer
  * @param {() => void} refresh
  */
-export function defaultState(allows, refresh) {
+export function defaultState(allows, hasAuthorizer, refresh) {
   const verb = allows ? t("Deny by default") : t("Allow by default");
   const toggle = () =>
     confirm({
@@ -65,9 +66,10 @@ export function defaultState(allows, refresh) {
       ),
       action: () => request("PUT", "authorization/settings", { no_match: allows ? "deny" : "allow" }).then(refresh),
     });
-  const text = allows
-    ? t("If no rule applies, the request is allowed.")
-    : t("If no rule applies, the request is denied.");
+  const text = [
+    allows ? t("If no rule applies, the request is allowed.") : t("If no rule applies, the request is denied."),
+    allows && !hasAuthorizer && t("The first rule or authorizer changes that to deny, unless you have chosen allow."),
+  ].filter(Boolean).join(" ");
   return notice("neutral", h("div", { class: "row between" }, text, session.isAdministrator && button(verb, toggle)));
 }
 
@@ -127,7 +129,7 @@ export function ruleLists(page) {
     ([{ sources }, settings, warnings, common]) => [
       sourceState(sources, refresh),
       kind() !== "all" && commonState(common),
-      defaultState(settings.no_match === "allow", refresh),
+      defaultState(settings.no_match === "allow", sources.length > 0, refresh),
       ...warningStates(warnings.data),
     ],
     10000,

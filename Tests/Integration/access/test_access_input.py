@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from support.access import Body, acl, connack, suback, token
+from support.access import ANY_NAME, Body, acl, connack, suback, token
 from support.api import serve
 from support.waiting import wait_for
 
@@ -163,7 +163,7 @@ def test_a_rule_of_the_api_grants_only_the_topic_that_it_names(sluice, client):
 
 
 def test_a_stored_shorthand_keeps_its_meaning_when_it_is_read_and_written_back(sluice, client):
-    node = serve(sluice, config=BUILT_IN_RULES)
+    node = serve(sluice, config=BUILT_IN_RULES | ANY_NAME)
     node.terminate()
     stored = {"bare": {}, "one": {"topic": "all"}, "many": {"topics": "all"}}
     lists = [{"for": "username", "name": name, "rules": [{"permission": "allow", **stored[name]}]} for name in stored]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from support.access import connack, suback, token
+from support.access import ANY_NAME, connack, suback, token
 from support.api import serve
 from support.broker import free_port, run_sluice
 from support.mqtt import Client, Will
@@ -98,7 +98,7 @@ def test_attributes_reach_services_access_rules_and_events(sluice, client, servi
         ],
         "authorization": {"sources": [{"type": "file", "rules": rules}]},
     }
-    node = serve(sluice, config=config, rules={"echo.yaml": ECHO})
+    node = serve(sluice, config=config | ANY_NAME, rules={"echo.yaml": ECHO})
     north = client(node, "north", version=5, username="north")
     assert suback(north, "site/north!/#", "site/south!/#", "shared", "out") == [0, NOT_AUTHORIZED, 0, 0]
     assert suback(client(node, "watched", version=5, username="xeno"), "shared") == [NOT_AUTHORIZED]

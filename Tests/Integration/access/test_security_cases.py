@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from support.access import BUILT_IN, FAST, acl, connack, suback, token
+from support.access import ANY_NAME, BUILT_IN, FAST, acl, connack, suback, token
 from support.mqtt import CONNACK, DISCONNECT, SUBACK, SUBSCRIBE, Client, Closed, Will, number, packet, text, unique
 from support.waiting import holds_for, repeat, wait_for
 from support.websocket import WebSocketClient
@@ -392,7 +392,7 @@ def test_no_delay_hides_a_topic_however_often_it_is_written(sluice, client, conf
     ({"auto_subscribe": {"topics": [{"topic": "$share/g/${clientid}/#"}]}, **acl("", {"permission": "deny"})}, []),
     ({"rewrite": [{"source_topic": "cmd/#", "re": "^cmd/(.+)$", "dest_topic": "${clientid}/cmd/$1"}],
       **acl("", {"permission": "allow", "topics": ["cmd/#"]})}, ["cmd/x/#", "cmd/x"]),
-    (acl("", {"permission": "allow", "topics": ["${clientid}/#"]}), ["${clientid}/x/#", "${clientid}/x"]),
+    (acl("", {"permission": "allow", "topics": ["${clientid}/#"]}) | ANY_NAME, ["${clientid}/x/#", "${clientid}/x"]),
 ], ids=["auto_subscribe", "auto_subscribe shared", "rewrite", "acl"])
 def test_a_client_named_like_a_prefix_gets_nothing(sluice, client, config, attempts, name, is_harmless):
     """By `${clientid}/…` nobody means `$share/…`, which is a subscription to what stands behind it, or `$SYS/…`."""
@@ -529,7 +529,7 @@ def test_a_retained_message_is_judged_by_the_topic_that_its_client_published_to(
 def test_a_name_that_takes_a_rule_long_does_so_once(sluice, client):
     """A regular expression is given up after milliseconds; thousands of filters in one packet would hold up everybody else."""
     slow = {"permission": "allow", "who": {"clientid_re": "^([a-z]+-?)+$"}, "topics": ["x/#"]}
-    broker = sluice({"node": {"shards": 1}, **acl("", slow)})
+    broker = sluice({"node": {"shards": 1}, **acl("", slow), **ANY_NAME})
     made, other = client(broker, "a" * 30 + "!", version=5), client(broker, version=5)
     made.send(packet(SUBSCRIBE, 2, number(1) + b"\0" + b"".join(text(f"t{n}") + b"\0" for n in range(50_000))))
     assert set(made.reply(SUBACK, 1)[1:]) == {0x87}

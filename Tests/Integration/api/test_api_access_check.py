@@ -7,6 +7,7 @@ from support.mqtt import Client
 
 RULES = "authorization/sources/built_in_database/rules"
 CONFIG = {
+    "allow_unverified_names": True,
     "authentication": [{"mechanism": "password_based", "backend": "built_in_database"}],
     "authorization": {
         "no_match": "deny",

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from support.access import ANY_NAME
 from support.api import API, PASSWORD, basic, secret, serve, serve_cluster
 from support.broker import free_port
 from support.mqtt import Client
@@ -228,7 +229,7 @@ def test_a_missing_route_names_its_successor(node):
 def test_all_built_in_rules_are_cleared_on_all_nodes(cluster, client):
     source = "authorization/sources/built_in_database"
     settings = {"authorization": {"no_match": "deny", "sources": [{"type": "built_in_database"}]}}
-    nodes = serve_cluster(cluster, settings)
+    nodes = serve_cluster(cluster, settings | ANY_NAME)
     api, rules = nodes[0].api, [{"topic": "t", "permission": "allow", "action": "all"}]
     api.post(f"{source}/rules/clients", [{"clientid": name, "rules": rules} for name in "ab"], 204)
     api.post(f"{source}/rules/users", [{"username": "u", "rules": rules}], 204)

@@ -239,18 +239,20 @@ def test_seed_files_fill_a_new_data_directory_once_and_block_no_join(cluster, tm
     assert connack(nodes[2].start().port, username="ada", password="pw") != 0
 
 
-def test_only_no_match_itself_changes_what_no_rule_decides(sluice, client):
+def test_only_no_match_and_the_first_source_change_what_no_rule_decides(sluice, client):
     node = serve(sluice)
     node.api.expect(200, "POST", "authentication", JWT)
     limited = client(node, "a", version=5, password=token({"acl": {"sub": ["mine/#"]}}))
     other = client(node, "b", version=5, password=token({}))
-    for method, path, body in [
-        ("PUT", "settings", {"cache": {"ttl": "10s"}}),
-        ("POST", "sources", {"type": "built_in_database"}),
-        ("DELETE", "sources/built_in_database", None),
+    for method, path, body, codes in [
+        ("PUT", "settings", {"cache": {"ttl": "10s"}}, [NOT_AUTHORIZED, 0]),
+        ("POST", "sources", {"type": "built_in_database"}, [NOT_AUTHORIZED, NOT_AUTHORIZED]),
+        ("DELETE", "sources/built_in_database", None, [NOT_AUTHORIZED, NOT_AUTHORIZED]),
+        ("PUT", "settings", {"no_match": "allow"}, [NOT_AUTHORIZED, 0]),
+        ("POST", "sources", {"type": "built_in_database"}, [NOT_AUTHORIZED, 0]),
     ]:
         assert node.api.request(method, f"authorization/{path}", body).status < 300
-        assert [suback(device, "other") for device in (limited, other)] == [[NOT_AUTHORIZED], [0]]
+        assert [suback(device, "other")[0] for device in (limited, other)] == codes
 
 
 def test_a_masked_secret_does_not_follow_a_new_address(sluice, service):

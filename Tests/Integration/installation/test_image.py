@@ -152,6 +152,7 @@ def test_a_message_reaches_the_webhook_and_the_archive(container, flask_receiver
 
         port = int(container.variables["SLUICE_LISTENERS__TCP__DEFAULT__BIND"].split(":")[1])
         container.output("sluice", "ctl", "users", "add", "oven", "-", stdin="s3cret\n")
+        container.output("sluice", "ctl", "acl", "add", "all", '{permission: allow, topic: "demo/${username}/#"}')
         with Client(port, "oven", username="oven", password="s3cret") as client:
             client.publish("demo/oven", b"from the image", qos=1)
 

@@ -12,6 +12,7 @@ from support.mqtt import CONNACK, Client, unique
 
 FAST = {"name": "pbkdf2", "iterations": 100}
 BUILT_IN = {"mechanism": "password_based", "backend": "built_in_database", "password_hash_algorithm": FAST}
+ANY_NAME = {"allow_unverified_names": True}
 
 
 def acl(topic, *rules, **more):

@@ -61,11 +61,11 @@ class Store:
     def source(self, **keys):
         return {"type": self.type, **self.server.keys, **keys}
 
-    def start(self, sluice, authenticator=None, source=None, no_match="deny"):
+    def start(self, sluice, authenticator=None, source=None, no_match="deny", **more):
         config = {"authentication": [authenticator]} if authenticator else {}
         if source:
             config["authorization"] = {"no_match": no_match, "sources": [source]}
-        return sluice(config=config, env=self.server.environment)
+        return sluice(config=config | more, env=self.server.environment)
 
     def tls_keys(self, ssl):
         return {"ssl": {"enable": True, **ssl}}

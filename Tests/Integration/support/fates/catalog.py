@@ -352,19 +352,32 @@ def delayed_deleted(world: World, topic: str) -> None:
     node.ask("delayed delete", message.id)
 
 
-@fate
-def delayed_banned(world: World, topic: str) -> None:
-    def is_banned_in_time(seconds: int) -> bool:
+def revoke_while_delayed(world: World, topic: str, reason: str, revoke: Callable) -> None:
+    def is_revoked_in_time(seconds: int) -> bool:
         node = world.node()
-        message = world.publish(topic, delay=seconds, node=node).dropped("banned")
+        message = world.publish(topic, delay=seconds, node=node).dropped(reason)
         message.has("received", message.publisher, "delayed")
-        node.api.post("banned", {"as": "clientid", "who": message.publisher})
+        revoke(node.api, message.publisher)
         if any(each["topic"] == topic for each in node.ask("delayed list")):
             return True
         world.planted.remove(message)
         return False
 
-    assert any(is_banned_in_time(seconds) for seconds in (1, 4, 16))
+    assert any(is_revoked_in_time(seconds) for seconds in (1, 4, 16))
+
+
+@fate
+def delayed_banned(world: World, topic: str) -> None:
+    revoke_while_delayed(world, topic, "banned", lambda api, who: api.post("banned", {"as": "clientid", "who": who}))
+
+
+@fate
+def delayed_not_authorized(world: World, topic: str) -> None:
+    def deny(api, who: str) -> None:
+        rules = [{"permission": "deny", "action": "publish", "topic": topic}]
+        api.put(f"authorization/sources/built_in_database/rules/clients/{who}", {"rules": rules}, 204)
+
+    revoke_while_delayed(world, topic, "not_authorized", deny)
 
 
 @fate

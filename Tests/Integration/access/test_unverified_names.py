@@ -1,10 +1,10 @@
-"""Warnings about rules that trust a client id that no login binds."""
+"""Rules that trust a client id or a user name that no login verifies."""
 
 import json
 
 import pytest
 
-from support.access import BUILT_IN
+from support.access import ANY_NAME, BUILT_IN
 from support.api import serve
 from support.broker import merge, run_sluice, to_yaml
 from support.waiting import wait_for
@@ -14,7 +14,9 @@ OWN = {"permission": "allow", "action": "all", "topic": "devices/${clientid}/#"}
 SAFE = {**OWN, "topic": "devices/${username}/#"}
 JWT = {"mechanism": "jwt", "secret": "${env:KEY}"}
 HTTP = {"mechanism": "password_based", "backend": "http", "url": "http://127.0.0.1:1/"}
+UNBOUND_JWT = {**JWT, "verify_sub": False}
 BY_CLIENT_ID = {**BUILT_IN, "user_id_type": "clientid"}
+HTTP_SOURCE = {"type": "http", "method": "post", "url": "http://127.0.0.1:1/"}
 USERNAME_AS_ID = {"mqtt": {"use_username_as_clientid": True}}
 ONE_OPEN = {"a": {"bind": "127.0.0.1:1"}, "b": {"bind": "127.0.0.1:2", "enable_authn": False}}
 DATABASE = {"type": "postgresql", "server": "127.0.0.1:1", "database": "d", "username": "u"}
@@ -28,10 +30,22 @@ def inline(*rules):
     return sources({"type": "file", "rules": list(rules)})
 
 
-def check(folder, config, name="client id"):
-    """The warnings of `sluice config show`."""
+def show(folder, config):
     (folder / "sluice.yaml").write_text(to_yaml(config) + "\n")
-    shown = run_sluice("config", "show", "-c", str(folder / "sluice.yaml"), env={"KEY": "key"})
+    return run_sluice("config", "show", "-c", str(folder / "sluice.yaml"), env={"KEY": "key"}, check=False)
+
+
+def is_refused(folder, config):
+    shown = show(folder, config)
+    is_named = "SEC005" in shown.stderr and "allow_unverified_names: true" in shown.stderr
+    assert shown.returncode == int(is_named), shown.stderr
+    return is_named
+
+
+def check(folder, config, name="client id"):
+    """The warnings of `sluice config show` once the risk is accepted."""
+    shown = show(folder, {**config, **ANY_NAME})
+    assert shown.returncode == 0, shown.stderr
     return [line for line in shown.stderr.splitlines() if f"trusts the {name}" in line]
 
 
@@ -53,7 +67,8 @@ def check(folder, config, name="client id"):
         ({"authentication": [BY_CLIENT_ID], "listeners": {"tcp": ONE_OPEN}}, "freely on tcp:b;"),
     ],
 )
-def test_only_a_login_that_binds_the_client_id_ends_the_warning(tmp_path, config, advice):
+def test_only_a_login_that_binds_the_client_id_makes_the_rule_valid(tmp_path, config, advice):
+    assert is_refused(tmp_path, merge(inline(OWN), config)) == bool(advice)
     warnings = check(tmp_path, merge(inline(OWN), config))
     assert [advice in warning for warning in warnings] == ([True] if advice else [])
 
@@ -63,19 +78,22 @@ def test_only_a_login_that_binds_the_client_id_ends_the_warning(tmp_path, config
     [
         ({}, None),
         ({"authentication": [BUILT_IN]}, None),
-        ({"authentication": [JWT]}, '; bind the user name to the login with verify_claims: {sub: "${username}"}'),
+        ({"allow_anonymous": True}, "require a login"),
+        ({"authentication": [JWT]}, None),
+        ({"authentication": [UNBOUND_JWT]}, '; bind the user name to the login with verify_claims: {sub: "${username}"}'),
         ({"authentication": [{**JWT, "verify_claims": {"sub": "${username}"}}]}, None),
         ({"authentication": [BY_CLIENT_ID]}, "use ${clientid} instead"),
         ({"authentication": [BY_CLIENT_ID], **USERNAME_AS_ID}, None),
     ],
 )
-def test_a_user_name_that_the_login_does_not_verify_gets_a_warning(tmp_path, config, advice):
+def test_a_user_name_that_the_login_does_not_verify_is_refused(tmp_path, config, advice):
+    assert is_refused(tmp_path, merge(inline(SAFE), config)) == bool(advice)
     warnings = check(tmp_path, merge(inline(SAFE), config), "user name")
     assert [advice in warning for warning in warnings] == ([True] if advice else [])
 
 
 def test_an_unverified_user_name_is_not_suggested(tmp_path):
-    (warning,) = check(tmp_path, {**inline(OWN), "authentication": [JWT]})
+    (warning,) = check(tmp_path, {**inline(OWN), "authentication": [UNBOUND_JWT]})
     assert "instead" not in warning
 
 
@@ -98,6 +116,43 @@ def test_every_way_to_trust_the_client_id_is_found(tmp_path):
     ]
 
 
+def test_a_query_by_the_client_id_is_refused_where_it_must_grant_access(tmp_path):
+    config = sources({**DATABASE, "query": "SELECT * FROM acl WHERE clientid = ${clientid}"})
+    assert not is_refused(tmp_path, config), "only this machine can connect"
+    config["authentication"] = [BUILT_IN]
+    assert is_refused(tmp_path, config)
+    assert not is_refused(tmp_path, merge(config, {"authorization": {"no_match": "allow"}}))
+
+
+def test_a_running_node_refuses_new_rules_and_keeps_stored_ones(sluice, client, tmp_path):
+    def refuses(method, path, body):
+        reply = node.api.request(method, path, body)
+        return reply.status == 400 and "allow_unverified_names" in reply.text
+
+    listed = tmp_path / "acl.yaml"
+    listed.write_text(json.dumps([SAFE]))
+    node = serve(sluice, config=sources({"type": "file", "path": str(listed)}))
+    node.api.post("authentication", BUILT_IN)
+    for options in ([], ["--first"]):
+        added = node.ctl("acl", "add", "all", *options, json.dumps(OWN), check=False)
+        assert added.returncode != 0 and "use ${username} instead" in added.stderr
+    assert refuses("PUT", f"{RULES}/clients/c1", {"rules": [SAFE]})
+    assert refuses("POST", "authorization/sources", {**HTTP_SOURCE, "body": {"id": "${clientid}"}})
+    assert refuses("PUT", "authentication/password_based:built_in_database", BY_CLIENT_ID)
+    listed.write_text(json.dumps([OWN]))
+    assert "allow_unverified_names" in node.ctl("access", "reload", check=False).stderr
+    assert node.api.get("authorization/warnings")["data"] == []
+
+    listed.write_text(json.dumps([SAFE]))
+    node.ctl("acl", "add", "all", json.dumps(SAFE))
+    node.ctl("users", "add", "ann", "pw")
+    node.terminate()
+    (node.data / "acl.json").write_text(json.dumps({"acl": [{"for": "all", "name": "", "rules": [OWN]}]}))
+    client(node.start(), "pump", username="ann", password="pw").subscribe("devices/pump/#")
+    node.api.post(f"{RULES}/all", {"rules": [SAFE, OWN]}, 204)
+    assert refuses("POST", f"{RULES}/all", {"rules": [OWN, {**OWN, "topic": "more/${clientid}"}]})
+
+
 def test_a_mountpoint_is_judged_by_the_logins_of_its_listener(tmp_path):
     def warnings(mountpoint, authenticator):
         listeners = {**ONE_OPEN, "a": {**ONE_OPEN["a"], "mountpoint": mountpoint}}
@@ -109,8 +164,8 @@ def test_a_mountpoint_is_judged_by_the_logins_of_its_listener(tmp_path):
     assert warnings("devices/${clientid}/", BY_CLIENT_ID) == []
 
 
-def test_the_log_the_command_line_and_the_api_warn(sluice):
-    node = serve(sluice, config=inline(SAFE, OWN))
+def test_the_log_the_command_line_and_the_api_warn_of_an_accepted_risk(sluice):
+    node = serve(sluice, config={**inline(SAFE, OWN), **ANY_NAME})
     node.wait_for_output("rule 2 of the file source trusts the client id")
     node.api.post("authentication", BUILT_IN)
     node.api.post("authorization/sources", {"type": "built_in_database"}, 204)
