@@ -167,7 +167,7 @@ final class Authenticator {
         if client.attributes.isWithinBounds {
             guard let mountpoint = connection.listener.mountpoint else { return client }
             if let prefix = mountpoint.prefix(for: client) { return client.with(mountpoint: prefix) }
-            problem = "A client's name or attribute is not valid in the listener's mountpoint."
+            problem = "A client's name or attribute is missing or not valid in the listener's mountpoint."
         }
         context.lines.warning(problem, metadata: ["client.id": "\(client.clientID.escaped)"])
         return nil

@@ -176,7 +176,7 @@ def test_access_rules_see_topics_without_the_mountpoint(sluice, client):
     assert outside.message().payload == b"will"
 
 
-@pytest.mark.parametrize("name", ["+", "#", "ada/sub", "$SYS"])
+@pytest.mark.parametrize("name", ["+", "#", "ada/sub", "$SYS", None])
 def test_a_name_cannot_lead_out_of_its_mountpoint(sluice, name):
     assert connack(mounted(sluice, "${username}/").mounted, username=name) == NOT_AUTHORIZED
 

@@ -5,7 +5,8 @@ package struct Mountpoint: Sendable {
     private static let maxBytes = 1024
 
     private let template: AccessTemplate
-    /// Whether an authenticator may leave a client without a prefix, by an empty attribute.
+    /// Whether a client may lack a placeholder's value, as in EMQX. A missing one stays as it is written, and an empty
+    /// attribute may leave the client without a prefix.
     package var allowsEmpty = false
 
     package static let fieldType = FieldType<Mountpoint>.compiled("a topic prefix") { text throws(AccessRuleError) in
@@ -21,10 +22,11 @@ package struct Mountpoint: Sendable {
 
     package var isEmpty: Bool { template.constant == [] }
 
-    /// As in EMQX, a placeholder that the client has no value for stays as it is written.
     /// - Returns: nil if the client's values would lead out of its prefix: a wildcard, nothing at all, or a slash that may
-    ///   stem from its names, also through an attribute.
+    ///   stem from its names, also through an attribute. Also nil if it lacks a value, since all such clients would share
+    ///   one prefix.
     package func prefix(for client: ClientAccess) -> String? {
+        guard allowsEmpty || template.placeholders.allSatisfy({ client.value(of: $0) != nil }) else { return nil }
         func hasSlash(_ name: AccessTemplate.Placeholder) -> Bool {
             client.value(of: name)?.utf8.contains(UInt8(ascii: "/")) == true
         }
