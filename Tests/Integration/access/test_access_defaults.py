@@ -62,7 +62,7 @@ def test_a_written_or_stored_allow_stays(sluice):
     node.config.write_text(original)
     source = {"id": "built_in_database", "definition": {"type": "built_in_database"}, "position": 0}
     (node.data / "chains.json").write_text(json.dumps({"authorization": [source]}))
-    node.start().wait_for_output("The stored authorizers have no no_match")
+    node.start().wait_for_output("The stored authorizers allow whatever matches no rule")
     node.ctl("acl", "add", "all", DOOR)
     node.api.post(SOURCES, {"type": "file", "rules": [OWN]}, 204)
     assert no_match(node) == "allow"

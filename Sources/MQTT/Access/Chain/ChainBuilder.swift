@@ -133,7 +133,7 @@ struct ChainBuilder: Sendable {
         }
         if !authorization.isConfigured, !sources.isEmpty {
             resources.lines.warning(
-                "The stored authorizers have no no_match, so all that they do not deny is allowed; set it to deny.",
+                "The stored authorizers allow whatever matches no rule; set no_match to deny, or to allow if that is meant.",
                 metadata: [:])
         }
         // Without the API's changes, loading the configuration has reported it.

@@ -45,7 +45,7 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
         guard warnings.count > earlier.count else { return }
         let known = Set(earlier.map(\.place))
         let added = warnings.first { !known.contains($0.place) } ?? warnings[0]
-        throw AccessFailure("\(added)\nNext: do that, or \(waiver)")
+        throw AccessFailure("\(added)\nNext: change the rule or the login; \(waiver)")
     }
 
     init(_ unbound: UnboundName, source: String, place: String, rule: Int? = nil) {
