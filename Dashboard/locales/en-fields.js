@@ -244,6 +244,7 @@ export default {
   username: "User name",
   verify: "Verify the server",
   verify_claims: "Required claims",
+  verify_sub: "User name must be sub",
   wait_for_replicas: "Wait for replicas",
   when: "Only when",
   will: "Will message",

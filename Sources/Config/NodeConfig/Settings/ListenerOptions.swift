@@ -189,7 +189,9 @@ package struct ListenerOptions: Sendable {
         ).flatMap { $0.isEmpty ? nil : $0 }
         let allowsEmptyMountpoint = keys.declare(
             "allow_empty_mountpoint", .bool, default: false, emqx: .absent,
-            doc: "Accepts a client that lacks a value of its `mountpoint`, or whose whole `mountpoint` is an empty attribute.")
+            doc:
+                "Accepts a client that lacks a value of its `mountpoint`, or whose whole `mountpoint` is an empty attribute."
+        )
         mountpoint?.allowsEmpty = allowsEmptyMountpoint
         keys.accept(UnsupportedField("zone", accepts: "default"))
         proxyMode = keys.declare(
