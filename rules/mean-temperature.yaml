@@ -10,7 +10,7 @@ rules:
       GROUP BY clientid, tumblingwindow(ss, 10)
     state: {on_unavailable: skip}   # a cluster without a quorum still accepts these messages
     actions:
-      - republish: {topic: demo/mean, qos: 1, payload: "${.}"}
+      - republish: {topic: demo/mean, payload: "${.}"}
     tests:
       - name: two readings give one average
         inputs:
