@@ -125,6 +125,20 @@ def test_a_variable_replaces_a_header_of_another_case(imported):
             "fail_if_no_peer_cert: false",
             "fail_if_no_peer_cert: true",
         ),
+        (
+            'listeners.tcp.default.mountpoint = "${username}/"',
+            "5.8.6",
+            "listeners.tcp.default",
+            "allow_empty_mountpoint: true",
+            "allow_empty_mountpoint: false",
+        ),
+        (
+            'connectors.http.h {url = "https://127.0.0.1:1", ssl.verify = verify_none}',
+            "5.8.6",
+            "connectors.http.h",
+            "verify: verify_none",
+            "verify: verify_peer",
+        ),
         (HTTP % "ssl.verify = verify_peer", "5.8.6", "authentication.1", "ssl: {enable: false}", "https://"),
         (
             'connectors.mqtt.m {server = "127.0.0.1:1", ssl {cacertfile = ca.pem}}',

@@ -94,7 +94,9 @@ enum HTTPOptions {
         // EMQX ignores these on a client, and its dashboard writes them out.
         for key in ["cacerts", "user_lookup_fun"] { source["ssl"]?[key] = nil }
         switch source["ssl"]?["verify"]?.text {
-        case "verify_none": source["ssl"]?["cacertfile"] = nil
+        case "verify_none":
+            source["ssl"]?["cacertfile"] = nil
+            draft.risks.append(.unverifiedServer)
         case nil:
             draft.changes.append("Sluice verifies the server's certificate. For a private CA, set ssl.cacertfile.")
         default: break

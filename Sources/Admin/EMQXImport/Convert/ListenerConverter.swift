@@ -259,9 +259,7 @@ struct ListenerConverter {
         if source.kind == .map { rates.apply(to: &source, draft) }
         if source["mountpoint"]?.text.contains(/\$\{(client_attrs\.|username)/) == true {
             source["allow_empty_mountpoint"] = .flag(true)
-            draft.changes.append(
-                "As in EMQX, clients that lack a value of the mountpoint share one prefix, and an empty mountpoint is none."
-            )
+            draft.risks.append(.sharedMountpoint)
         }
         // EMQX's default; Sluice's own finds clients that have vanished.
         if source["tcp_options"]?["keepalive"]?.text == "none" { source["tcp_options"]?["keepalive"] = nil }

@@ -9,6 +9,13 @@ extension ImportReport.Risk {
     static let optionalCertificate = Self(
         effect: "With fail_if_no_peer_cert: false, a client needs neither a certificate nor a login.",
         remedy: "set ssl_options.fail_if_no_peer_cert: true")
+    static let sharedMountpoint = Self(
+        effect:
+            "With allow_empty_mountpoint: true, clients without a value for the mountpoint share a prefix, or have none.",
+        remedy: "set allow_empty_mountpoint: false")
+    static let unverifiedServer = Self(
+        effect: "With ssl.verify: verify_none, anyone on the network path can pose as the server.",
+        remedy: "set ssl.verify: verify_peer, and ssl.cacertfile for a private CA")
     static let unboundToken = Self(
         effect: "With verify_sub: false, the holder of a token can use any user name.", remedy: "set verify_sub: true")
     static let allowsUnmatched = Self(
