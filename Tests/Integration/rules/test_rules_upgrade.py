@@ -72,7 +72,7 @@ rules:
 """)
     lines = write_archive(tmp_path / "old.jsonl", {})
     said = upgrade(file, "--from", lines, code=3, env=clean_environment(KEY="open-sesame-42")).stderr
-    assert "version 1: publish out (QoS 0) ****** undefined" in said and "sesame" not in said
+    assert "version 1: publish out (QoS 1) ****** undefined" in said and "sesame" not in said
     assert 'warning: hook: test "any" does not compare' in said
 
 
@@ -86,7 +86,7 @@ def test_each_difference_in_tests_and_archived_messages_is_shown(tmp_path):
     assert [each["input"] for each in report["differences"]] == ['test "broken"', f"{lines}:2", f"{lines}:4"]
     assert report["differences"][1]["before"] == [
         'row {"payload":{"temp":null}}',
-        'publish out (QoS 0) {"payload":{"temp":null}}',
+        'publish out (QoS 1) {"payload":{"temp":null}}',
     ]
     assert report["differences"][1]["after"] == []
     assert (report["tests"], report["messages"], len(report["failed_tests"]), report["written"]) == (2, 4, 1, [])
