@@ -68,6 +68,22 @@ final class Backfill {
         OutputBuffer.encode { rule.append(to: $0) }.withUnsafeBytes { stableHash($0) }
     }
 
+    /// The hashes that release 0.5.0 has saved for the same rule. It had 100,000 keys by default, and gave the filters of
+    /// a node no `ttl`.
+    private static func earlierDefinitions(of rule: StatefulRule) -> [UInt64] {
+        let defaults = [Int.max, StateSettings().maxBytes / RowGateSettings.bytesPerKey]
+        func earlier(_ limit: Int?) -> Int { limit.flatMap { defaults.contains($0) ? nil : $0 } ?? 100_000 }
+        let filters = rule.settings.filters
+        var settings = rule.settings
+        settings.maxKeys = earlier(rule.settings.maxKeys)
+        settings.filters.onChange?.maximumKeys = earlier(filters.onChange?.maximumKeys)
+        settings.filters.suppress?.maximumKeys = earlier(filters.suppress?.maximumKeys)
+        settings.filters.throttle?.maximumKeys = earlier(filters.throttle?.maximumKeys)
+        var local = settings
+        if rule.kind == .filter { local.ttl = StateSettings.forever }
+        return [settings, local].map { definition(of: StatefulRule(rule.compiled, $0)) }
+    }
+
     init(_ run: ReplayRun, to target: ReplayTarget) throws(ControlError) {
         guard let saved = run.progress.backfill else { preconditionFailure("The job is a backfill.") }
         let replayer = MessageReplayer(run.plane.node)
@@ -90,7 +106,9 @@ final class Backfill {
     private static func currentRule(of target: ReplayTarget, _ saved: BackfillProgress) throws(ControlError)
         -> StatefulRule
     {
-        guard let rule = target.statefulRule, definition(of: rule) == saved.definition else {
+        guard let rule = target.statefulRule,
+            definition(of: rule) == saved.definition || earlierDefinitions(of: rule).contains(saved.definition)
+        else {
             throw ControlError(
                 .conflict,
                 "the rule was edited or removed during the replay\nNext: restore it and resume, or start a new replay")
