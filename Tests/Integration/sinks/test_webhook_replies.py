@@ -295,7 +295,8 @@ def test_a_device_gets_replies_only_where_it_may_publish(sluice, client, url, fi
     ]
     config = {
         "authentication": [BUILT_IN],
-        "authorization": {"allow_unverified_names": True, "sources": [{"type": "file", "rules": access}]},
+        "allow_unverified_names": True,
+        "authorization": {"no_match": "deny", "sources": [{"type": "file", "rules": access}]},
         "listeners": {"tcp": {"tenant": {"bind": f"127.0.0.1:{mounted_port}", "mountpoint": "r/tenant/"}}},
     }
     copy = {"topic": "r/relayed", "mqtt_properties": {"Response-Topic": "${to}"}}
