@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from support.access import BUILT_IN, acl, connack, suback, token
+from support.access import ANY_NAME, BUILT_IN, acl, connack, suback, token
 from support.broker import free_port, run_sluice
 from support.certificates import make_certificates
 from support.live_files import stored_bytes
@@ -450,7 +450,7 @@ def test_what_clients_may_do_while_they_are_away_outlives_a_restart(sluice, clie
 def test_what_no_rule_allows_is_denied(sluice, client, topic):
     """And a 3.1.1 client, which cannot be told, gets its acknowledgement. [MQTT3-3.3.5-2]"""
     broker = sluice(acl(topic, {"permission": "allow", "topics": [topic + "/${clientid}/#"]},
-                        {"permission": "allow", "action": "subscribe", "topics": [topic + "/all/#"]}))
+                        {"permission": "allow", "action": "subscribe", "topics": [topic + "/all/#"]}) | ANY_NAME)
     mine = client(broker, "c1", version=5)
     assert mine.publish(topic + "/c1/a", qos=1) == 0x10
     assert mine.publish(topic + "/c2/a", qos=1) == 0x87
@@ -482,7 +482,7 @@ def test_a_condition_on_retained_messages_says_nothing_of_subscriptions(sluice, 
 @pytest.mark.parametrize("name", ["+", "#", "c2/x", "+/#"])
 def test_a_client_named_like_a_wildcard_gets_nothing(sluice, client, topic, name):
     """CVE-2017-7650"""
-    broker = sluice(acl(topic, {"permission": "allow", "topics": [topic + "/${clientid}/#", topic + "/u/${username}"]}))
+    broker = sluice(acl(topic, {"permission": "allow", "topics": [topic + "/${clientid}/#", topic + "/u/${username}"]}) | ANY_NAME)
     evil = client(broker, name, version=5, username=name)
     assert suback(evil, topic + "/+/#", topic + "/#", "#", topic + "/c2/x", topic + "/u/+", topic + "/u/#") == [0x87] * 6
     assert evil.publish(topic + "/c2/x", qos=1) == 0x87
@@ -671,7 +671,7 @@ def test_one_subscribe_leaves_the_http_authorizer_to_the_others(sluice, client, 
 
 def test_built_in_rules_and_revocation(sluice, client, topic):
     """CVE-2018-12546: what was subscribed under rules that are gone ends."""
-    broker = sluice({"authorization": {"sources": [{"type": "built_in_database"}]}})
+    broker = sluice(ANY_NAME)
     broker.ctl("acl", "add", "clientid", "c1", "{permission: allow, topics: ['%s/#']}" % topic)
     broker.ctl("acl", "add", "all", "{permission: allow, action: publish, topic: '%s/x'}" % topic)
     held, other = client(broker, "c1", version=5), client(broker, "c2", version=5)
@@ -689,7 +689,7 @@ def test_built_in_rules_and_revocation(sluice, client, topic):
 
 def test_a_retained_message_of_a_client_that_may_not_publish_any_more_is_not_delivered(sluice, client, topic):
     """CVE-2018-12546"""
-    broker = sluice({"authorization": {"sources": [{"type": "built_in_database"}]}})
+    broker = sluice(ANY_NAME)
     broker.ctl("acl", "add", "clientid", "c1", "{permission: allow, topics: ['%s/#']}" % topic)
     broker.ctl("acl", "add", "all", "{permission: allow, topics: ['%s/#']}" % topic)
     for name in ("c1", "c2"):

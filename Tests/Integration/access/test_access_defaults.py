@@ -155,7 +155,8 @@ def dropped(*nodes):
 @pytest.mark.parametrize("is_clustered", [False, True])
 def test_a_stored_delayed_message_needs_its_senders_right(sluice, cluster, client, is_clustered):
     """In a cluster, the sender's node is killed; a single node is restarted."""
-    config = {"authentication": [BUILT_IN], "rewrite": [{"action": "publish", "source_topic": "door", "re": "^door$", "dest_topic": "lock"}]}
+    rewrite = {"action": "publish", "source_topic": "door", "re": "^door$", "dest_topic": "lock"}
+    config = {"authentication": [BUILT_IN], "rewrite": [rewrite]}
     nodes = cores(cluster, "n1", "n2", "n3", config={**KEEPING, **config}) if is_clustered else [sluice(config)]
     if is_clustered:
         wait_for_session_log(nodes, 3)

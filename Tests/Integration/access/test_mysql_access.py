@@ -289,7 +289,8 @@ def test_a_faulty_query_or_row_denies_with_its_cause(node, store):
 def test_a_limit_of_one_connection_serves_all_logins_and_rules(sluice, client, store):
     keys = {"username": store.limited_user(1), "query_timeout": "30s"}
     users = store.authenticator(query="SELECT 'pw' AS password, SLEEP(0.02)", password_hash_algorithm=PLAIN, **keys)
-    node = store.start(sluice, users, store.rules([("ada", "all", "t", None, None)], **keys)[1], allow_unverified_names=True)
+    _, source = store.rules([("ada", "all", "t", None, None)], **keys)
+    node = store.start(sluice, users, source, allow_unverified_names=True)
     with ThreadPoolExecutor(24) as pool:
         assert set(pool.map(lambda _: login(node, "ada"), range(24))) == {0}
     assert suback(client(node, version=5, username="ada", password="pw"), "t") == [0]

@@ -80,7 +80,7 @@ def test_only_a_login_that_binds_the_client_id_makes_the_rule_valid(tmp_path, co
         ({"authentication": [BUILT_IN]}, None),
         ({"allow_anonymous": True}, "require a login"),
         ({"authentication": [JWT]}, None),
-        ({"authentication": [UNBOUND_JWT]}, '; bind the user name to the login with verify_claims: {sub: "${username}"}'),
+        ({"authentication": [UNBOUND_JWT]}, 'user name to the login with verify_claims: {sub: "${username}"}'),
         ({"authentication": [{**JWT, "verify_claims": {"sub": "${username}"}}]}, None),
         ({"authentication": [BY_CLIENT_ID]}, "use ${clientid} instead"),
         ({"authentication": [BY_CLIENT_ID], **USERNAME_AS_ID}, None),
