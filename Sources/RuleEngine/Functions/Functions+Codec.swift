@@ -31,17 +31,24 @@ extension FunctionTable {
             }),
     ]
 
-    private static let json: [FunctionEntry] = [
+    /// In version 1, a lone text that is not UTF-8 gets U+FFFD, as in EMQX. Any other such text becomes marked Base64.
+    static func jsonEncode(_ version: RuleVersion) -> FunctionEntry {
         FunctionEntry(
             "json_encode", .codec, [.init("x", .any)], returns: .string,
             doc: "The value as JSON text without white space.",
             examples: [.init("json_encode([1, 'a'])", "'[1,\"a\"]'"), .init("json_encode(2.0)", "'2.0'")],
             body: { arguments, context throws(EvaluationError) in
-                let scratch = context.arena.scratch
-                scratch.removeAll()
-                try context.arena.appendJSON(arguments[0], to: scratch)
-                return try context.arena.string(copying: scratch.bytes)
-            }),
+                let arena = context.arena
+                arena.scratch.removeAll()
+                try JSON.append(
+                    arguments[0], to: arena.scratch, keepsBytes: arena.keepsBytes,
+                    marksText: version >= .v2 || !arguments[0].isText, limit: arena.limit)
+                return try arena.string(copying: arena.scratch.bytes)
+            })
+    }
+
+    private static let json: [FunctionEntry] = [
+        jsonEncode(.v1),
         FunctionEntry(
             "json_decode", .codec, [.init("s", .string)], returns: .any,
             doc: "Decodes JSON text, or the payload of a typed topic in its format; invalid input raises an error.",

@@ -188,6 +188,7 @@ enum SQLFunctions {
     }
 
     private static let conversions: [FunctionEntry] = [
+        FunctionTable.jsonEncode(.v2),
         FunctionEntry(
             "number", .conversion, [x], returns: .number,
             doc: "The number that a value is or spells, or a boolean as 1 or 0; NULL for other values.",
