@@ -275,7 +275,7 @@ def test_an_alarm_for_topics_that_were_not_archived_is_no_success(node):
 
 def test_failures_are_counted_apart_from_the_live_rule(node):
     done = ended(node, begin(node, PERIOD, to_rule="failing"))
-    assert (done["backfill"]["failed"], sink_lines(node.data, "failing")) == (2, [{"total": 1}])
+    assert (done["backfill"]["failed"], wait_for(lambda: sink_lines(node.data, "failing"))) == (2, [{"total": 1}])
     assert any("2 inputs failed" in note for note in done["notes"])
     assert node.ask("alarms activated") == []
 
@@ -415,4 +415,6 @@ def test_an_edit_stops_the_replay_until_the_rule_is_restored(sluice):
     write("tumblingwindow(hh, 1)")
     broker.ask("rules reload")
     command(broker, *resume)
-    assert ordered(sink_lines(broker.data, "hourly")) == ordered(CASES["hourly"][1]())
+    expected = ordered(CASES["hourly"][1]())
+    wait_for(lambda: len(sink_lines(broker.data, "hourly")) >= len(expected))
+    assert ordered(sink_lines(broker.data, "hourly")) == expected
