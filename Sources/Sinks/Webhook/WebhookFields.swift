@@ -173,7 +173,8 @@ package enum HTTPActionFields {
             for (field, key) in keys where ["whsk_", "whpk_"].contains(key?.revealed.prefix(5) ?? "") {
                 context.report(
                     values.problem(
-                        .badValue, "this is an Ed25519 key, but requests are signed with HMAC-SHA256",
+                        .unusableSecret, "this is an Ed25519 key, but requests are signed with HMAC-SHA256",
+                        severity: .warning,
                         hint: "use a shared secret, which starts with whsec_", at: field))
             }
             if values[scheme] == .standard, WebhookSigner.looksEncoded(values[secret].revealed) {
@@ -234,7 +235,8 @@ package enum HTTPActionFields {
             context.report(
                 values.problem(
                     .conflict,
-                    "the scheme github carries one signature, which cannot cover both forms of a compressed body",
+                    "the scheme github carries one signature, which covers the body before it is compressed",
+                    severity: .warning,
                     hint:
                         "set sign.covers to compressed, or to uncompressed if the receiver decompresses before it verifies",
                     at: compress))

@@ -295,7 +295,6 @@ def test_keys_that_cannot_work_are_refused(tmp_path):
         ({**signing("feishu"), "batch": {"max_messages": 2}}, "one JSON object"),
         ({**signing("feishu"), "method": "get"}, "one JSON object"),
         ({"sign": {**signing("dingtalk")["sign"], "previous_secret": "${env:SECRET}"}}, "carries one signature"),
-        ({**signing("github"), "compress": "gzip"}, "both forms of a compressed body"),
         ({"sign": {"secret": "whsk_AAAA"}}, "Ed25519"),
         ({"retry_when": "body.errcode ="}, "retry_when: "),
     ]
@@ -305,6 +304,11 @@ def test_keys_that_cannot_work_are_refused(tmp_path):
     lines = (result.stdout + result.stderr).splitlines()
     for number, (_, message) in enumerate(cases):
         assert any(f"r{number}.yaml" in line and "error" in line and message in line for line in lines), lines
+
+
+def test_one_signature_of_a_compressed_body_gets_a_warning(tmp_path):
+    (tmp_path / "r.yaml").write_text(rule_file("r", url="http://127.0.0.1:1", compress="gzip", **signing("github")))
+    assert "before it is compressed" in run_sluice("rules", "check", str(tmp_path), env={"SECRET": SECRET}).stderr
 
 
 @pytest.mark.parametrize(

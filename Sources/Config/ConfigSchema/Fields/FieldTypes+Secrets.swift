@@ -81,10 +81,10 @@ extension ReadContext {
 }
 
 extension [ConfigProblem] {
-    /// Secrets that a file holds itself are errors but for what runs already. [ADR-0007]
+    /// Literal and unusable secrets are errors, except in rules that are stored already. [ADR-0007]
     package func refusingLiteralSecrets() -> [ConfigProblem] {
         map { problem in
-            guard problem.code == .literalSecret else { return problem }
+            guard problem.code.refusesOnlyNewFiles else { return problem }
             var problem = problem
             problem.severity = .error
             return problem

@@ -26,9 +26,9 @@ package struct ReadContext {
         problems.append(problem)
     }
 
-    /// Turns the warnings about literal secrets into errors.
+    /// Turns the warnings about literal and unusable secrets into errors.
     package mutating func refuseLiteralSecrets() {
-        errorCount += problems.count { $0.code == .literalSecret && $0.severity != .error }
+        errorCount += problems.count { $0.code.refusesOnlyNewFiles && $0.severity != .error }
         problems = problems.refusingLiteralSecrets()
     }
 

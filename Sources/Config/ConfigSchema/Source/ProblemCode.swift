@@ -108,6 +108,10 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let certificateDate = ProblemCode("SEC004")
     /// An access rule that trusts a name that no login verifies.
     package static let unverifiedName = ProblemCode("SEC005")
+    package static let unusableSecret = ProblemCode("SEC006")
+
+    /// Whether it is an error in a new file, and a warning in stored rules, which must still load.
+    var refusesOnlyNewFiles: Bool { self == .literalSecret || self == .unusableSecret }
 
     /// A test that says nothing the runner can check.
     package static let badTest = ProblemCode("TEST001")
@@ -174,6 +178,7 @@ extension ProblemCode {
         (.openListener, "A listener beyond loopback that has neither an authenticator nor `allow_anonymous`."),
         (.certificateDate, "A client certificate has expired, expires within two weeks, or is not valid yet."),
         (.unverifiedName, "An access rule grants access by a client id or user name that no login verifies."),
+        (.unusableSecret, "A signing key of a kind that the scheme cannot use."),
         (.badTest, "A test with nothing that the runner can check."),
         (.failedTest, "A test whose result differs from the expected one."),
     ]
