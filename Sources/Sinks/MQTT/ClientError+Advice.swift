@@ -13,7 +13,8 @@ extension ClientError {
         return switch self {
         case .closed, .socket(ECONNRESET), .socket(EPIPE), .notMQTT, .violation:
             "the port \(guess); check the scheme and port in server"
-        case .tls(let error) where error.kind == .other: "the port \(guess); check the scheme and port in server"
+        case .tls(let error) where error.kind == .other:
+            "the port \(guess); check the scheme and port in server, and without TLS set ssl.enable: false"
         default: nil
         }
     }

@@ -50,11 +50,11 @@ package struct ClientTLSSettings: Sendable {
         keys.markAbsentInEMQX("middlebox_comp_mode")
     }
 
-    /// Whether an `http://` URL is used with TLS. `verify_none` and tuning keys protect nothing, so they do not count.
+    /// Whether an `http://` URL is used with TLS. `verify_none` alone protects nothing, so it does not count.
     /// - Parameter ssl: the values of an `ssl` mapping.
     package static func upgradesHTTP(by ssl: ConfigValues) -> Bool {
-        let isAskedFor = ["enable", "cacertfile", "certfile"].contains { ssl.node[$0]?.isNull == false }
-        return ssl[enable] && (isAskedFor || ssl.storage["verify"] as? PeerVerification == .peer)
+        let hasOtherKey = (ssl.node.entries ?? []).contains { $0.name != "verify" && !$0.value.isNull }
+        return ssl[enable] && (hasOtherKey || ssl.storage["verify"] as? PeerVerification == .peer)
     }
 
     /// Returns the URL with the scheme that these settings require.
