@@ -202,7 +202,8 @@ package struct MessageInjector: Sendable {
             draft, prepared.properties, publisher, id: shard.context.nextMessageID(), receivedAt: shard.context.wall,
             on: shard)
         shard.counters.injected.add(1)
-        let handling: PublishPipeline.Handling = draft.bypassesRules ? .replayed : draft.qos > 0 ? .retriable : .new
+        let isRefusable = draft.qos > 0 || draft.isRetained
+        let handling: PublishPipeline.Handling = draft.bypassesRules ? .replayed : isRefusable ? .retriable : .new
         let outcome = shard.pipeline.publish(message, as: handling, chargedTo: producer)
         effects.formUnion(outcome.storage)
         if let rejection = outcome.rejection {
@@ -214,7 +215,7 @@ package struct MessageInjector: Sendable {
                 .rejected(rejection.explanation, fault: fault)
             }
         }
-        if outcome.storage.contains(.refused), draft.qos > 0 { return notStored }
+        if outcome.storage.contains(.refused), isRefusable { return notStored }
         return .accepted(id: message.header.id.hex, hadSubscribers: outcome.hadSubscribers)
     }
 

@@ -24,11 +24,11 @@ final class RetainedPublisher {
         self.forwarding = forwarding
     }
 
-    /// Tests a retained QoS 1 or 2 message before anybody gets it, so that its producer can be told, and counts a refusal.
+    /// Tests a message whose producer can be told of a refusal, before anybody gets it, and counts a refusal.
     /// A message that cannot be retained never deletes the previous one. [~MQTT3-3.3.1-7]
     @inline(never)
     func refusal(of message: MessageView) -> RetainedLimit? {
-        guard message.traits.isRetained, message.traits.qos > 0, context.settings.retainerEnabled,
+        guard message.traits.isRetained, context.settings.retainerEnabled,
             !message.payload.isEmpty
         else { return nil }
         let isTooLarge = message.payload.count > context.settings.retainedPayloadLimit

@@ -190,9 +190,11 @@ final class RetainedStore: Sendable {
         }
     }
 
-    private func hasRoom(isNewTopic: Bool, growth: Int, _ state: State) -> Bool {
-        (!isNewTopic || limit == 0 || state.count < limit)
-            && (byteLimit == 0 || growth <= 0 || state.bytes + growth <= byteLimit)
+    /// - Parameter usesReserve: the message may exceed the byte limit by an eighth.
+    private func hasRoom(isNewTopic: Bool, growth: Int, usesReserve: Bool = false, _ state: State) -> Bool {
+        let reserve = usesReserve ? byteLimit / 8 : 0
+        return (!isNewTopic || limit == 0 || state.count < limit)
+            && (byteLimit == 0 || growth <= 0 || state.bytes + growth - reserve <= byteLimit)
     }
 
     /// Follows a topic's levels as far as they exist.
@@ -219,7 +221,9 @@ final class RetainedStore: Sendable {
         var level = last
         let old = known == levels.count ? level.message : nil
         let growth = message.byteCount - (old?.byteCount ?? 0) + (levels.count - known) * Self.levelSize
-        guard !isBounded || hasRoom(isNewTopic: old == nil, growth: growth, state) else { return .full }
+        // A will and another node's message cannot be refused, and the value that they replace would be false.
+        let usesReserve = old != nil && (hasArrived || message.header.publisher?.writer?.isWill == true)
+        guard !isBounded || hasRoom(isNewTopic: old == nil, growth: growth, usesReserve: usesReserve, state) else { return .full }
         guard persist() else { return .refused }
         for name in levels[known...] {
             let next = Level()

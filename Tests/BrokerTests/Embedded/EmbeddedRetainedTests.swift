@@ -50,6 +50,18 @@ import Testing
         #expect(try late.payloads() == ["on"])
     }
 
+    @Test func `a will replaces its client's status in a full retainer`() throws {
+        let broker = try EmbeddedBroker.make { $0.retainedByteLimit = 2500 }
+        let device = EmbeddedClient(broker)
+        try device.connect("d") { $0.will = WillMessage(topic: "a/b", payload: Array("offline".utf8), retain: true) }
+        device.send([publish] + (1400...1600).map { retain("filler", size: $0, qos: .atMostOnce) })
+        try #require(broker.metric("messages.retained.refused") > 0)
+        device.drop()
+        let late = try broker.client("late")
+        late.send(subscribe("a/b"))
+        #expect(try late.payloads() == ["offline"])
+    }
+
     @Test func `any message that a client may send can be retained, also in the last free place`() throws {
         let broker = try EmbeddedBroker.make { ($0.maxPacketSize, $0.retainedLimit) = (4 << 20, 1) }
         try broker.client("p").send(publish, retain("a/b", size: 2 << 20, qos: .atLeastOnce))

@@ -155,7 +155,7 @@ def test_listeners_are_summed_by_type_and_the_retainer_is_configured(node, clien
     device.publish("small", "1234", qos=1, retain=True)
     device.publish("large", "12345", retain=True)
     device.ping()
-    large = {"topic": "small", "payload": "12345", "qos": 1, "retain": True}
+    large = {"topic": "small", "payload": "12345", "retain": True}
     assert "max_payload_size" in str(node.api.post("publish", large, status=503))
     assert [row["topic"] for row in node.api.get("mqtt/retainer/messages")["data"]] == ["small"]
     for body in ({"enable": False}, {"max_payload_size": "${env:HOME}"}, {"msg_expiry_interval": "soon"}):
