@@ -193,7 +193,9 @@ final class SpecialTopics: TopicCheck {
 
     private func check(republished message: MessageView) throws(MessageRejection) {
         try rules.republishCheck.check(message)
-        if message.traits.isRetained, message.traits.qos > 0, let limit = retained.refusal(of: message) { throw .notRetainable(limit) }
+        if message.traits.isRetained, message.traits.qos > 0, let limit = retained.refusal(of: message) {
+            throw .notRetainable(limit)
+        }
     }
 
     func endReservation(of message: Message) { delayed.endReservation(of: message) }

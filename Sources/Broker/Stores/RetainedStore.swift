@@ -223,7 +223,9 @@ final class RetainedStore: Sendable {
         let growth = message.byteCount - (old?.byteCount ?? 0) + (levels.count - known) * Self.levelSize
         // A will and another node's message cannot be refused, and the value that they replace would be false.
         let usesReserve = old != nil && (hasArrived || message.header.publisher?.writer?.isWill == true)
-        guard !isBounded || hasRoom(isNewTopic: old == nil, growth: growth, usesReserve: usesReserve, state) else { return .full }
+        guard !isBounded || hasRoom(isNewTopic: old == nil, growth: growth, usesReserve: usesReserve, state) else {
+            return .full
+        }
         guard persist() else { return .refused }
         for name in levels[known...] {
             let next = Level()

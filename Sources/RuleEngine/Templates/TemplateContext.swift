@@ -20,7 +20,7 @@ package final class TemplateContext {
     package var undefinedAs: JSON.UndefinedEncoding
     /// How the payload enters JSON.
     package var payloadEncoding = PayloadEncoding.auto
-    /// Whether JSON has got text that is not UTF-8, since the owner has cleared it.
+    /// Whether text that is not UTF-8 was written to JSON. The caller resets it before each row.
     package var hasAlteredText = false
     /// See ``CompiledRule/jsonTextOutputs(ofSQL:)``.
     package var jsonTextOutputs: Set<String> = []

@@ -39,7 +39,7 @@ final class MQTTSession: ClientRole, @unchecked Sendable {
         /// See ``MQTTSessionPlan/triesBridge``.
         var triesBridge: Bool
         var version: ProtocolVersion
-        /// It only finds out whether the broker is up, and ends at its CONNACK; see ``MQTTSession/fallback(from:after:)``.
+        /// A probe only tests whether the broker is up, and closes after its CONNACK; see ``MQTTSession/fallback(from:after:)``.
         var isProbe = false
         var isAccepted = false
         var establishedAt: Int64?

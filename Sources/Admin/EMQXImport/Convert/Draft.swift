@@ -15,7 +15,7 @@ final class Draft {
 
     /// How the object differs from EMQX's.
     var changes: [String] = []
-    /// What it keeps of EMQX's behavior although that is unsafe.
+    /// The unsafe EMQX settings that the imported object keeps.
     var risks: [ImportReport.Risk] = []
     /// Why it cannot be imported.
     var blockers: [String] = []

@@ -11,7 +11,7 @@ enum HTTPOptions {
         "connection": "keep-alive", "keep-alive": "timeout=",
     ]
 
-    /// It limits only a host with placeholders, which Sluice refuses.
+    /// `allowed_hosts` restricts only hosts with placeholders, which Sluice refuses.
     static let inertKeys = ["allowed_hosts"]
 
     /// Client TLS options without which the server is still verified.

@@ -187,7 +187,7 @@ struct ListenerConverter {
         let isAnonymous =
             !authenticates && !chain.contains(where: \.isEnabled) || source["enable_authn"]?.text == "false"
         let isDefault = defaults == .loopback && source["bind"] == nil
-        // Only the input's settings have a place.
+        // A `bind` has a source position only if the input wrote it.
         let wasLocal =
             address?.isLoopback == true && (source["bind"]?.place != nil || context.input.portHost == address?.host)
             || address.map { ports?.publishesOnLoopback($0.port) == true } == true

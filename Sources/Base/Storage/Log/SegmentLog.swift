@@ -123,7 +123,7 @@ package final class SegmentLog: @unchecked Sendable {
     /// The last record that was handed over.
     package var committed: UInt64 { committedMark.load(ordering: .acquiring) }
 
-    /// The configured durability, or less while a Raft log has synced the same records.
+    /// The effective durability. `fsync` becomes `process` while a Raft log syncs the same records.
     var durability: Durability {
         options.durability == .fsync && isBackedByRaft.load(ordering: .relaxed) ? .process : options.durability
     }

@@ -46,9 +46,9 @@ package struct TLSOptions: Sendable {
     package var authorityFile: String?
     /// Asks for a client certificate and checks it.
     package var verifiesPeer: Bool
-    /// Whether the handshake fails without one.
+    /// Whether the handshake fails without a client certificate.
     package var failsWithoutPeerCertificate: Bool
-    /// Whether a client needs one while the listener has no authenticator.
+    /// Whether a client needs a certificate while the listener has no authenticator.
     package var expectsPeerCertificate: Bool
     package var partialChain: PartialChain
     package var prefersOwnCipherOrder: Bool
