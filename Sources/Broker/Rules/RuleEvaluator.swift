@@ -211,7 +211,7 @@ final class RuleEvaluator {
         } catch { failures.statementFailed(error, runner, event: event, message: message) }
     }
 
-    /// Nil for a rule whose actions see no message.
+    /// Returns nil for a rule whose state computes its rows.
     private func filtered(_ message: MessageView?, by runner: RuleRunner) throws(EvaluationError) -> FilteredMessage? {
         guard runner.rule.selectsRows else { return nil }
         var filtered = FilteredMessage()

@@ -66,7 +66,7 @@ enum RuleStateFields {
         var settings = RowGateSettings()
         settings.version = version
         settings.sample = values[RuleFields.sample]
-        // Stored filters count their bytes, and the tables of a node count their keys.
+        // Stored filters are limited in bytes. A node's tables are limited in keys, so `max_bytes` is converted to a count.
         let state = values[RuleFields.state] ?? .defaults
         let isLocal = state[StatefulFields.scope] == .node
         let limit = isLocal ? state[StatefulFields.maxBytes].bytes / RowGateSettings.bytesPerKey : Int.max

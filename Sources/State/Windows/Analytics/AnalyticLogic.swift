@@ -14,7 +14,7 @@ final class AnalyticLogic: InputStage, InheritingLogic {
     private let next: (stage: any InputStage, layout: InputLayout)?
     private let templates: TemplateContext
     private let buffer = OutputBuffer()
-    /// Those of the alarm, if the functions have no partition of their own. Here each device has its pair.
+    /// The alarm's device keys, if the functions have no partition. Every device is then stored under its client and topic.
     private let devices: DeviceKeys?
     private let pair = OutputBuffer()
 

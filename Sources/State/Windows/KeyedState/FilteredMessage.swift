@@ -15,7 +15,7 @@ package struct FilteredMessage {
     /// Milliseconds since 1970.
     package var receivedAt: Int64 = 0
     package var isReplyAuthorized = false
-    /// The publisher's.
+    /// The mountpoint of the client that published the message.
     package var mountpoint = Bytes(start: nil, count: 0)
     /// Encoded as in a PUBLISH.
     package var properties = Bytes(start: nil, count: 0)

@@ -61,7 +61,7 @@ package struct InputSource {
         ValueCodec.append(text: topic, to: output)
     }
 
-    /// Follows the properties.
+    /// Appends the filtered message. Call it after the properties are written.
     func appendMessage(
         of event: any EventColumns, hasAllColumns: Bool, in context: EvaluationContext, to output: OutputBuffer
     ) throws(EvaluationError) {

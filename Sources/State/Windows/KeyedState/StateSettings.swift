@@ -45,7 +45,8 @@ package struct StateSettings: Sendable, Equatable {
     package var ttl: Int64 = 7 * 86_400_000
     /// The same for the keys of analytic functions.
     package var analyticTTL: Int64 = 7 * 86_400_000
-    /// The same for firing alarms and the values of `on_change`. It is not stored, so a version that has ended expires none.
+    /// Milliseconds after which a firing alarm or an `on_change` value expires. It is not stored, so nothing expires in a rule
+    /// version that has ended.
     package var statusTTL = StateSettings.forever
     /// Whether messages are accepted without the rule while its inputs cannot be stored.
     package var skipsWhenUnavailable = false
