@@ -84,7 +84,9 @@ struct RuleBuilder {
             if case .deadLetter(let id) = handling { ids.append(id) }
         }
         let formats = definition.republishedFormats(in: payloads).map(\.contentHash)
-        return ids.reduce(definition.content.hash + formats.joined()) {
+        // The cluster's feature level decides whether it has stored state, and how that is keyed.
+        let state = definition.state.map { $0.separatesTopics ? "topics" : "stored" } ?? ""
+        return ids.reduce(definition.content.hash + state + formats.joined()) {
             $0 + (disabled.contains($1) ? "off" : sinks[$1].map { "\($0.queue.action.content)" } ?? "")
         }
     }

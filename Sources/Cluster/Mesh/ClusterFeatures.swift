@@ -1,7 +1,7 @@
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 9
+    package static let level: UInt32 = 10
     /// The level of version 0.4, the oldest that this version links to. Stored state may be at a lower level.
     package static let oldestSupported: UInt32 = 8
     /// The lowest level at which `cluster.feature_level` holds a node, here and in version 0.4. Such a node stops at a
@@ -31,4 +31,6 @@ package enum ClusterFeatures {
     package static let outages: UInt32 = 9
     /// Nodes know `topic_metrics`, and apply the keys of `/configs/global_zone` without a restart.
     package static let liveSettings: UInt32 = 9
+    /// Filters have the scope `cluster` by default, and an alert without a key tells a client's topics apart.
+    package static let stateDefaults: UInt32 = 10
 }

@@ -13,7 +13,7 @@ import Synchronization
 /// The rules of a cluster member: it submits its files to the Raft log, and runs whatever is committed there. [ADR-0010]
 final class ClusterRules: RuleSource {
     private struct State {
-        var installed: RuleGeneration?
+        var installed: (rules: RuleGeneration, hasStateDefaults: Bool)?
         /// The objects in this node's files, as last read without errors.
         var own: [RuleObject] = []
         /// The hash of those files.
@@ -104,11 +104,12 @@ final class ClusterRules: RuleSource {
         // While the node leaves or joins a cluster, the active rules keep running.
         guard cluster.clusterID != 0, !meta.machine.isMoving else { return ActiveRules.Changes() }
         let committed = cluster.rules
-        let isSame = current.withLock { $0.installed == committed }
+        let wanted = (rules: committed, hasStateDefaults: cluster.hasStateDefaults)
+        let isSame = current.withLock { $0.installed }.map { $0 == wanted } ?? false
         guard !isSame || again, committed.number > 0 || installer.active.installCount > 0 else {
             return ActiveRules.Changes()
         }
-        current.withLock { $0.installed = committed }
+        current.withLock { $0.installed = wanted }
         do throws(SinkFailure) {
             return try installer.install(installer.compile(cluster), as: committed, in: cluster.clusterID) { _ in true }
         } catch {

@@ -30,6 +30,7 @@ final class RuleCompiler: Sendable {
             environment: environment, nodeName: options.nodeName, dataDirectory: options.sinks.dataDirectory)
         load.secrets = secrets(in: state)
         load.olderNode = state.olderNode
+        load.hasStateDefaults = state.hasStateDefaults
         for (id, action) in state.rules.objects where id.hasPrefix("action:") && action.owner != options.nodeName {
             load.actionsElsewhere[String(id.dropFirst(7))] =
                 action.owner == RuleOwner.api
@@ -130,4 +131,7 @@ extension MetaState {
     }
 
     var olderNode: OlderNode? { member(lacking: ClusterFeatures.ruleVersion2).map(OlderNode.init) }
+
+    /// A lone node has them from its start, while its member entry may still be that of the previous release.
+    var hasStateDefaults: Bool { members.count == 1 || member(lacking: ClusterFeatures.stateDefaults) == nil }
 }

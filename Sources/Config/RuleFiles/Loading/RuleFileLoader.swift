@@ -25,6 +25,8 @@ package struct RuleFileLoader {
         package var secrets = SecretSource.placeholders(except: [:])
         /// A member of the cluster that lacks feature level 9.
         package var olderNode: OlderNode?
+        /// False while a member lacks feature level 10. It may lead the session log, and so run the rules' state.
+        package var hasStateDefaults = true
         /// `name@host`.
         package var nodeName: String
         /// Absolute; what relative paths of file sinks are below. It is looked at, not written to.
@@ -390,7 +392,8 @@ package struct RuleFileLoader {
         var reader = RuleReader(
             rule, declared: declared, sources: declaredSources, dependencies: dependencies,
             external: options.externalActions,
-            elsewhere: options.actionsElsewhere, olderNode: options.olderNode)
+            elsewhere: options.actionsElsewhere, olderNode: options.olderNode,
+            hasStateDefaults: options.hasStateDefaults)
         let definition = reader.read()
         problems += reader.context.problems
         // A missing value comes before the syntax error that its gap causes.

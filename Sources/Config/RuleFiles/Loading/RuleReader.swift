@@ -10,6 +10,7 @@ struct RuleReader {
     private let external: Set<String>
     private let elsewhere: [String: String]
     private let olderNode: OlderNode?
+    private let hasStateDefaults: Bool
     private let dependencies: RuleDependencies
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
@@ -19,9 +20,10 @@ struct RuleReader {
     init(
         _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, dependencies: RuleDependencies,
         external: Set<String> = [],
-        elsewhere: [String: String] = [:], olderNode: OlderNode? = nil
+        elsewhere: [String: String] = [:], olderNode: OlderNode? = nil, hasStateDefaults: Bool = true
     ) {
         self.olderNode = olderNode
+        self.hasStateDefaults = hasStateDefaults
         self.dependencies = dependencies
         self.rule = rule
         self.declared = declared
@@ -69,8 +71,10 @@ struct RuleReader {
                     .noEffect, "in version 2, a missing value is null", severity: .warning, hint: "remove undefined_as")
             )
         }
-        let filters = RuleStateFields.filters(values, version: version)
-        let state = StateReader(values: values, compiled: compiled, uses: uses, filters: filters).read(&context)
+        let filters = RuleStateFields.filters(values, version: version, isLocal: false)
+        let state = StateReader(
+            values: values, compiled: compiled, uses: uses, filters: filters, hasStateDefaults: hasStateDefaults
+        ).read(&context)
         return RuleDefinition(
             id: rule.object.name, name: node["name"]?.textBeforeSecrets ?? values[RuleFields.name],
             description: node["description"]?.textBeforeSecrets ?? values[RuleFields.description],
@@ -80,7 +84,8 @@ struct RuleReader {
             undefinedAs: values[RuleFields.undefinedAs] == .null || version >= .v2 ? .null : .text,
             payloadEncoding: values[RuleFields.payloadEncoding], maximumHops: values[RuleFields.maximumHops],
             consumes: values[RuleFields.consume], onError: values[RuleFields.onError],
-            gate: state != nil || filters.isOpen ? nil : filters, state: state, outputs: outputs,
+            gate: state != nil || filters.isOpen ? nil : RuleStateFields.filters(values, version: version, isLocal: true),
+            state: state, outputs: outputs,
             version: version,
             references: RuleStateFields.references(values), tests: cases, node: node,
             origin: DefinitionOrigin(rule.object.key),

@@ -9,6 +9,8 @@ struct StateReader {
     let compiled: CompiledRule
     let uses: [RuleActionUse]
     let filters: RowGateSettings
+    /// If false, filters default to the scope `node`, and an alert's key to the client alone.
+    let hasStateDefaults: Bool
 
     /// What the rule's keys mean for its statement. They have not been checked yet.
     static func options(of rule: YAMLNode, resources: RuleResources, version: RuleVersion) -> CompileOptions {
@@ -45,7 +47,9 @@ struct StateReader {
         checkDeadbands(&context)
         let hasOwnState = !compiled.selectsRows || filters.onChange?.deadbands.isEmpty == false
         let hasKeys = filters.onChange != nil || filters.suppress != nil || filters.throttle != nil
-        guard hasOwnState || hasKeys && state[StatefulFields.scope] == .cluster else { return nil }
+        let isWritten = state.node(StatefulFields.scope)?.isNull == false
+        let isShared = state[StatefulFields.scope] == .cluster && (hasStateDefaults || isWritten)
+        guard hasOwnState || hasKeys && isShared else { return nil }
         if state[StatefulFields.scope] == .node, let scope = state.node(StatefulFields.scope) {
             context.report(
                 scope.problem(.conflict, "this rule always has one state for the cluster", hint: "remove state.scope"))
@@ -65,6 +69,7 @@ struct StateReader {
         settings.statusTTL = writtenTTL ?? StateSettings.forever
         settings.skipsWhenUnavailable = state[StatefulFields.onUnavailable] == .skip
         settings.filters = filters
+        settings.allowsDeviceKeys = hasStateDefaults
         settings.needsProperties = uses.contains { if case .republish = $0.kind { true } else { false } }
         settings.needsMessage = uses.contains { $0.when?.readsMessage == true }
         if let sql = values.node(RuleFields.sql), sql.holdsSecret || sql.uninterpolated?.hasSubstring("${node:") == true

@@ -62,13 +62,12 @@ enum RuleStateFields {
         static let all = FieldSet("throttle", [key, rate, maximumKeys])
     }
 
-    static func filters(_ values: ConfigValues, version: RuleVersion) -> RowGateSettings {
+    static func filters(_ values: ConfigValues, version: RuleVersion, isLocal: Bool) -> RowGateSettings {
         var settings = RowGateSettings()
         settings.version = version
         settings.sample = values[RuleFields.sample]
         // Stored filters are limited in bytes. A node's tables are limited in keys, so `max_bytes` is converted to a count.
         let state = values[RuleFields.state] ?? .defaults
-        let isLocal = state[StatefulFields.scope] == .node
         let limit = isLocal ? state[StatefulFields.maxBytes].bytes / RowGateSettings.bytesPerKey : Int.max
         switch values[RuleFields.onChange] {
         case .first(let object):

@@ -31,6 +31,8 @@ package struct StateSettings: Sendable, Equatable {
     package static let forever: Int64 = 200 * 365 * 86_400_000
 
     package var alarm: Alarm?
+    /// If false, an alarm without a key is keyed by the client alone. It is not stored.
+    package var allowsDeviceKeys = true
     package var grace: Int64 = 2000
     /// Nil for UTC.
     package var timeZone: NamedTimeZone?

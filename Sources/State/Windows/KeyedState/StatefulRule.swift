@@ -32,7 +32,7 @@ package final class StatefulRule: Sendable {
         assert((program?.alarm == nil) == (settings.alarm == nil), "An alarm is compiled with its keys.")
         self.compiled = compiled
         self.settings = settings
-        devices = DeviceKeys(settings.alarm, from: compiled.topics)
+        devices = settings.allowsDeviceKeys ? DeviceKeys(settings.alarm, from: compiled.topics) : nil
         var parts: [String] = []
         if let shape = program?.window?.shape {
             kind = .window
