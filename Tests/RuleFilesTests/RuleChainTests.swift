@@ -174,8 +174,9 @@ struct ChainedWindowTests {
         #expect(warnings(.chainedWindows, Self.first(), second) == [])
     }
 
-    @Test func `a rule in between does not hide the chain`() {
-        let middle = ruleFile("middle", "SELECT payload FROM short", "actions: [{republish: {topic: copy}}]")
+    @Test(arguments: ["enable: true", "on_change: [payload]"])
+    func `a rule in between does not hide the chain`(key: String) {
+        let middle = ruleFile("middle", "SELECT payload FROM short", "\(key), actions: [{republish: {topic: copy}}]")
         #expect(warnings(.chainedWindows, Self.first(), middle, Self.second("", from: "copy")).count == 1)
         #expect(warnings(.chainedWindows, middle, Self.second("", from: "copy")) == [])
     }

@@ -26,7 +26,7 @@ package struct MessageReplayer: Sendable {
         case rule(id: String)
         /// It gets what `SELECT *` gives.
         case sink(SinkHandle)
-        /// Every rule, except those that archive or have state.
+        /// Every rule, except those that archive or whose state computes their rows.
         case allRules
         /// The actions of a rule that does remember.
         case actions(ruleID: String)
@@ -138,8 +138,8 @@ package struct MessageReplayer: Sendable {
                 switch target {
                 case .rule(let id): rule.id == id && !rule.remembers
                 case .actions(let id): rule.id == id && rule.remembers
-                // Its state would take them for new messages.
-                case .allRules: rule.state == nil
+                // A window, an alert or an analytic function would take them for new messages.
+                case .allRules: rule.selectsRows
                 case .sink: false
                 }
             return isWanted && rule.isEnabled && !rule.workers.contains { $0.archiveKey != 0 }

@@ -25,7 +25,7 @@ struct ChainedWindowCheck {
                 if isAligned(link.to) {
                     let message = rule == window ? link.message : nil
                     problems[link.to] = Self(chains: chains, first: window, second: link.to, message: message).problem
-                } else if chains.rules[link.to].state == nil, passed.insert(link.to).inserted {
+                } else if chains.rules[link.to].compiled.selectsRows, passed.insert(link.to).inserted {
                     pending.append((window, link.to))
                 }
             }
