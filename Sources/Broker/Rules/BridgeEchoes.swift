@@ -18,7 +18,7 @@ final class BridgeEchoes {
     func actions(echoing rows: RowList, _ context: TemplateContext) -> Bytes {
         guard topic != nil else { return Bytes(start: nil, count: 0) }
         buffer.removeAll()
-        for id in returnTopics.keys.sorted()
+        for id in returnTopics.keys
         where (0..<rows.count).allSatisfy({ isEcho(rows[$0], action: id, context) }) {
             buffer.append(counted: id)
         }

@@ -216,6 +216,7 @@ final class RuleEvaluator {
         guard runner.rule.selectsRows else { return nil }
         var filtered = FilteredMessage()
         filtered.isPublish = writer.kind == .message
+        filtered.isAnswered = runner.replies
         filtered.id = (writer.record.messageID.high, writer.record.messageID.low)
         filtered.receivedAt = writer.record.messageTime.milliseconds
         filtered.echoes = actions.echoes.actions(echoing: rows, writer.templates(for: runner.rule))

@@ -20,6 +20,8 @@ final class RuleRunner {
     let rule: InstalledRule
     let counters: RuleCounters
     let actions: [Action]
+    /// Whether one of its actions has a `reply`.
+    let replies: Bool
     /// Whether its rows wait in a queue anyway: that of its state, or those of its actions.
     var mayWait: Bool {
         inputs != nil
@@ -65,6 +67,7 @@ final class RuleRunner {
             guard let condition = installed.condition else { return action(installed) }
             return .guarded(GuardedAction(condition, action(installed), guarding))
         }
+        replies = rule.workers.contains { appender($0).replies }
         gate = RunnerGate(rule.gate, counters.gate)
         archive = ArchiveShortcut(rule, actions: actions)
         skipWatch = SkipWatch(rule, counters)

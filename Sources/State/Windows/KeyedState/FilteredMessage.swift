@@ -21,6 +21,8 @@ package struct FilteredMessage {
     package var properties = Bytes(start: nil, count: 0)
     /// The ids of the actions that would return the message to the broker that it came from, each counted.
     package var echoes = Bytes(start: nil, count: 0)
+    /// Whether an action has a `reply`, which reads `pub_props`. It is not stored.
+    package var isAnswered = false
     private var columns = Bytes(start: nil, count: 0)
 
     package init() {}

@@ -171,8 +171,9 @@ package final class StatefulRule: Sendable {
                     source.append(to: output)
                     let hasProperties = kind == .filter || kind == .lag && settings.needsProperties
                     if hasProperties {
-                        ValueCodec.append(try event.value(of: .flags, in: context), to: output)
-                        ValueCodec.append(try event.value(of: .pubProps, in: context), to: output)
+                        let isRead = settings.needsProperties || settings.needsMessage || source.message?.isAnswered == true
+                        try ValueCodec.append(isRead ? event.value(of: .flags, in: context) : .undefined, to: output)
+                        try ValueCodec.append(isRead ? event.value(of: .pubProps, in: context) : .undefined, to: output)
                         try source.appendMessage(
                             of: event, hasAllColumns: settings.needsMessage, in: context, to: output)
                     }

@@ -129,8 +129,7 @@ final class StoredFilters {
     }
 
     private func limitRate(_ keys: GateKeys, at time: Int64) -> GateVerdict {
-        // Release 0.5.0 has stored the period of a `suppress` without a key under the digest zero.
-        if let end = windows?.deadline(of: keys.window, at: time) ?? windows?.deadline(of: .zero, at: time) {
+        if let end = windows?.deadline(of: keys.window, at: time) {
             retryTime = end
             return .suppressed
         }
