@@ -109,10 +109,21 @@ struct LikelyMistakeTests {
                 nil
             ),
             ("SELECT clientid, topic, payload.device_temp AS t FROM 'p/+' WHERE t > 1", "sustained: {for: 1m}", nil),
+            ("FOREACH payload.d AS d DO d.id, d.t FROM 'batch/+'", "silent: {for: 1m}", "${d.id}"),
+            ("FOREACH payload.d AS d DO d.id, d.t FROM 'batch/+'", "on_change: [d.t]", "${d.id}"),
+            ("FOREACH payload.d AS d DO d.mac AS m FROM 'batch/+'", "suppress: {for: 1m}", "${m}"),
+            ("FOREACH payload.d AS d DO d.id FROM 'batch/+'", "throttle: {rate: 1/s, key: '${d.id}'}", nil),
+            ("FOREACH payload.d AS d DO d.name, d.t INCASE d.name = 'T' FROM 'p/+'", "on_change: [d.t]", nil),
+            ("SELECT payload.id, payload.t AS t FROM 'p/+'", "on_change: [t]", nil),
         ] as [(String, String, String?)])
     func `state without the selected device is reported`(sql: String, keys: String, remedy: String?) {
         let reported = found("STATE006", sql, keys)
         #expect(remedy.map { reported.count == 1 && reported[0].contains($0) } ?? reported.isEmpty, "\(reported)")
+    }
+
+    @Test func `the key for an element has the name that version 2 gives its field`() {
+        let reported = found("STATE006", "FOREACH payload.d AS d DO d.id, d.t FROM 'b/+'", "on_change: [t]", version: 2)
+        #expect(reported.count == 1 && reported[0].contains("${id}"), "\(reported)")
     }
 
     @Test(arguments: [("payload.t > 80 AND qos = 1", 1), ("qos = 1", 0), ("t > 0", 0)])

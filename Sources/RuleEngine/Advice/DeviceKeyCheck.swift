@@ -8,10 +8,23 @@ package enum DeviceKeyCheck {
     /// - Parameter separatesTopics: whether its default key has the topic.
     /// - Returns: the name of the field that should be its key.
     package static func missingKey(in outline: StatementOutline, separatesTopics: Bool) -> String? {
-        outline.fields.first {
+        let device = outline.fields.first {
             isDevice($0.value, named: $0.name, outline) && !(separatesTopics && $0.value.isOfTopic)
-        }?
-        .name
+        }
+        return device?.name ?? elementName(in: outline)
+    }
+
+    /// Returns the field that tells the elements of a FOREACH apart. They all have the same client and topic.
+    package static func elementName(in outline: StatementOutline) -> String? {
+        guard let element = outline.loop?.element else { return nil }
+        let field = outline.fields.first { name, value in
+            guard let path = value.reference, path.name == element,
+                !outline.conjuncts.contains(where: { FixedChangeCheck.fixes(value, $0) })
+            else { return false }
+            let last = OriginTracer.keys(of: path).last?.lowercased() ?? ""
+            return ["id", "name"].contains(last) || isDevice(value, named: name, outline)
+        }
+        return field?.name
     }
 
     /// For analytic functions that have one state for all messages.

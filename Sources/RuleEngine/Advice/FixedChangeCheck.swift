@@ -35,7 +35,7 @@ package enum FixedChangeCheck {
             span: test.span)
     }
 
-    private static func fixes(_ value: Expression, _ test: Expression) -> Bool {
+    static func fixes(_ value: Expression, _ test: Expression) -> Bool {
         if let selection = test.selection { return selection.choices.count == 1 && selection.value.isSame(as: value) }
         if case .not(let operand) = test.kind { return operand.isSame(as: value) }
         return test.isSame(as: value)

@@ -160,7 +160,10 @@ extension ProblemCode {
         (.lagDefault, "`lag` has a number as its default, which applies again once `state.ttl` has evicted a key."),
         (.fixedChange, "`on_change` or `sustained` watches a value that `WHERE` fixes, so it never sees a change."),
         (.cancelledTimer, "In version 1, another metric or kind of message cancels the timer of `sustained`."),
-        (.missingDeviceKey, "A rule selects a device's name, but its alert has no `key` or its `lag` no partition."),
+        (
+            .missingDeviceKey,
+            "A rule selects a device's name, but its alert or filter has no `key`, or its `lag` no partition."
+        ),
         (.templateUnknownField, "`${…}` that the rule does not produce."),
         (.templateNeedsQuotes, "`${…}` in a flow mapping without quotes."),
         (.templateSyntax, "A template that cannot be parsed."),

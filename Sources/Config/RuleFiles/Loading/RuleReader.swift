@@ -84,7 +84,8 @@ struct RuleReader {
             undefinedAs: values[RuleFields.undefinedAs] == .null || version >= .v2 ? .null : .text,
             payloadEncoding: values[RuleFields.payloadEncoding], maximumHops: values[RuleFields.maximumHops],
             consumes: values[RuleFields.consume], onError: values[RuleFields.onError],
-            gate: state != nil || filters.isOpen ? nil : RuleStateFields.filters(values, version: version, isLocal: true),
+            gate: state != nil || filters.isOpen
+                ? nil : RuleStateFields.filters(values, version: version, isLocal: true),
             state: state, outputs: outputs,
             version: version,
             references: RuleStateFields.references(values), tests: cases, node: node,

@@ -171,7 +171,8 @@ package final class StatefulRule: Sendable {
                     source.append(to: output)
                     let hasProperties = kind == .filter || kind == .lag && settings.needsProperties
                     if hasProperties {
-                        let isRead = settings.needsProperties || settings.needsMessage || source.message?.isAnswered == true
+                        let isRead =
+                            settings.needsProperties || settings.needsMessage || source.message?.isAnswered == true
                         try ValueCodec.append(isRead ? event.value(of: .flags, in: context) : .undefined, to: output)
                         try ValueCodec.append(isRead ? event.value(of: .pubProps, in: context) : .undefined, to: output)
                         try source.appendMessage(
