@@ -8,6 +8,7 @@ from support.api import serve
 from support.archive import BINARY, GBK, PUBLISHED, archives, background, command, parse, query, steps, trace
 from support.cluster import KEEPING, cores, name
 from support.rule_texts import republish_rule, webhook_rule
+from support.state import rule_file
 from support.waiting import HANG_TIMEOUT, wait_for
 
 FLOW = archives(flow={})
@@ -45,6 +46,20 @@ def test_replay_to_a_topic_keeps_the_messages(sluice, client):
     replay(broker, "--topic", "state", "--to-topic", "again/state", "--keep-retain", "--through-rules")
     assert {(m.topic, m.retain) for m in subscriber.receive(2)} == {("again/state", True), ("echo", False)}
     assert query(broker, "--topic", "again/#", *PUBLISHED) == []
+
+
+def test_a_replay_through_the_rules_runs_those_with_only_filters(sluice, client):
+    changes = {
+        "sql": 'SELECT payload FROM "again"',
+        "on_change": ["payload"],
+        "actions": [{"republish": {"topic": "changes"}}],
+    }
+    broker = sluice(rules={**FLOW, **rule_file(changes=changes)})
+    client(broker).publish_all("t", ["1", "1", "2", "2", "3"], qos=1)
+    subscriber = client(broker)
+    subscriber.subscribe("changes", qos=1)
+    assert replay(broker, "--topic", "t", "--to-topic", "again", "--through-rules").stdout == "Replayed 5 messages.\n"
+    assert [message.payload for message in subscriber.receive(3)] == [b"1", b"2", b"3"]
 
 
 def test_replay_fills_a_new_webhook(sluice, client, faulty_receiver):
