@@ -185,7 +185,7 @@ def test_a_rolling_upgrade_loses_no_acknowledged_message(site, faulty_receiver, 
             load.wait_for_progress()
             check_between_nodes(site, stage)
     wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
-    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {9}, what="the feature level")
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {10}, what="the feature level")
 
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
@@ -258,6 +258,63 @@ def test_rules_with_default_keys_and_scopes_go_on_through_an_upgrade(site, fault
     assert sorted(row["temp"] for row in wait_for_rows(changes, len(temps))) == sorted(temps)
 
 
+def test_the_new_defaults_of_state_wait_for_the_last_node(site, faulty_receiver):
+    plain, guarded = faulty_receiver(), faulty_receiver()
+    select = 'SELECT payload.temp AS temp FROM "t/+"'
+    actions = [*hook(plain.url), {**hook(guarded.url)[0], "when": "qos() = 1"}]
+    text = rule_text(
+        changes={"sql": select, "on_change": ["temp"], "actions": actions},
+        quiet={"sql": select, "silent": {"for": "1h"}},
+    )
+    site.cores[0].write_rules("state.yaml", text)
+    wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what="the rules")
+
+    def send(node: Sluice, topic: str, *temps: int) -> None:
+        with Client(node.port, "gateway", version=5) as gateway:
+            for temp in temps:
+                assert gateway.publish(topic, reading(temp), qos=1) in (0, 0x10)
+
+    def expect(*temps: int) -> None:
+        for receiver in (plain, guarded):
+            wait_for(lambda r=receiver: {"temp": temps[-1]} in rows(r), 30, lambda r=receiver: rows(r))
+            assert sorted(row["temp"] for row in wait_for_rows(receiver, len(temps))) == list(temps)
+
+    # A replicant never leads, so the previous release runs the state.
+    upgrade(site.replicant)
+    wait_until_ready(site)
+    send(site.replicant, "t/a", 1, 1, 1, 2, 2, 3, 3, 3, 4)
+    expect(1, 2, 3, 4)
+
+    # Now this release runs it, and only the replicant keeps the level down.
+    site.replicant.terminate()
+    use_previous(site.replicant).start(60)
+    for node in site.cores:
+        upgrade(node)
+        wait_until_ready(site)
+    send(site.cores[0], "t/b", 5)
+    expect(1, 2, 3, 4, 5)
+    wait_for_state(site.cores[0], "quiet", keys=1, inputs=10)
+
+    def is_stored(node: Sluice) -> bool:
+        return "one for the cluster" in node.ctl("rules", "show", "changes").stdout
+
+    assert not any(is_stored(node) for node in site.cores)
+    upgrade(site.replicant)
+    wait_until_ready(site)
+    wait_for(lambda: all(is_stored(node) for node in site.nodes), what="the stored filter")
+    for node in site.nodes:
+        send(node, "t/a", 6)
+    wait_for_state(site.cores[0], "quiet", keys=2, inputs=14)
+
+    # Without a quorum, the node has only what it has stored itself.
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {10}, what="the feature level")
+    send(site.cores[0], "t/a", 6, 7)
+    expect(1, 2, 3, 4, 5, 6, 7)
+    for node in site.nodes:
+        node.terminate()
+    assert is_stored(site.cores[0].start(60))
+
+
 def test_the_failure_timeout_is_raised_with_the_upgrade(site, faulty_receiver):
     with under_load(site, site.cores[0], faulty_receiver()) as load:
         for stage, node in enumerate(site.nodes):
@@ -317,7 +374,8 @@ def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_r
         assert numbers == sorted(numbers), topic
 
 
-def test_a_core_returns_to_the_previous_release_during_the_upgrade(site, faulty_receiver):
+def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faulty_receiver):
+    """Afterwards that release must not start: as the leader, it would repeat or lose the rows of filters."""
     core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:
         for node in site.nodes:
@@ -331,6 +389,12 @@ def test_a_core_returns_to_the_previous_release_during_the_upgrade(site, faulty_
         for node in (core, site.cores[2]):
             upgrade(node)
             wait_until_ready(site)
+        wait_for(lambda: status(core)["feature_level"] == 10, what="the new level")
+        core.terminate()
+        with pytest.raises(AssertionError, match="the broker ended with 1"):
+            use_previous(core).start(60)
+        use_current(core).start(60)
+        wait_until_ready(site)
         load.wait_for_progress()
 
 
