@@ -7,8 +7,10 @@ package enum AuthenticationOutcome: Sendable {
 package final class AuthenticationChain: Sendable {
     let links: [AuthenticatorLink]
     let pool: WorkPool
+    private let names: ClientNames
 
-    init(_ links: [AuthenticatorLink], pool: WorkPool) {
+    init(_ links: [AuthenticatorLink], pool: WorkPool, names: ClientNames = ClientNames()) {
+        self.names = names
         self.links = links
         self.pool = pool
     }
@@ -70,7 +72,11 @@ package final class AuthenticationChain: Sendable {
                 done(.refused(refusal))
             case .allow(let grant):
                 links[index].counts.count(true)
-                let username = grant.dropsUsername ? nil : grant.replacesUsername ? grant.owner : request.username
+                let username = grant.replacesUsername ? grant.owner : request.username
+                var attributes = request.attributes
+                if grant.dropsUsername {
+                    for case .attribute(let name) in names.derived(from: .username) { attributes[name] = nil }
+                }
                 // Tokens that name nobody are one nobody's.
                 let owner = grant.owner ?? (grant.replacesUsername ? "" : request.username)
                 done(
@@ -80,7 +86,7 @@ package final class AuthenticationChain: Sendable {
                             listenerID: request.listenerID, certificate: request.certificate,
                             isSuperuser: grant.isSuperuser, isLocalUser: grant.isLocalUser, ownRules: grant.rules,
                             expiry: grant.expiry,
-                            owner: owner, attributes: request.attributes.overridden(by: grant.attributes))))
+                            owner: owner, attributes: attributes.overridden(by: grant.attributes))))
             }
         }
     }

@@ -11,7 +11,7 @@ package struct Grant: Sendable {
     package var owner: String?
     /// There was no user name, or it was a secret: the owner replaces it.
     package var replacesUsername: Bool
-    /// Nothing proves the user name that the client has sent, so it gets none.
+    /// Nothing proves the user name that the client has sent, so it loses the attributes that were computed from it.
     package var dropsUsername = false
     var attributes = ClientAttributes()
 

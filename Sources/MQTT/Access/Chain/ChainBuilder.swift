@@ -67,7 +67,7 @@ struct ChainBuilder: Sendable {
         authenticators = Array(zip(settings.authenticators, try settings.authenticators.map(start)))
         var listeners: [String: AuthenticationChain] = [:]
         for (id, own) in settings.listenerAuthenticators where !own.isEmpty {
-            listeners[id] = AuthenticationChain(try own.map(start), pool: resources.hashing)
+            listeners[id] = AuthenticationChain(try own.map(start), pool: resources.hashing, names: settings.names)
         }
         self.listeners = listeners
         for source in settings.authorization.sources {
@@ -151,7 +151,8 @@ struct ChainBuilder: Sendable {
                     return (id, own.map { ComparedEntry($0, $1.effective, $1.options) })
                 }), sources: sources.map { ComparedEntry($0.link, $0.settings?.effective, $0.settings?.options) })
         return ActiveChains(
-            authentication: AuthenticationChain(authenticators.map(\.link), pool: resources.hashing),
+            authentication: AuthenticationChain(
+                authenticators.map(\.link), pool: resources.hashing, names: settings.names),
             listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),
             authenticators: authenticators.compactMap(\.settings)
                 + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value),

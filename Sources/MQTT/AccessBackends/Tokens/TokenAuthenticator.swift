@@ -98,17 +98,22 @@ final class TokenAuthenticator: Authenticator {
         do throws(AccessFailure) {
             var grant = try self.grant(token, username: request.username)
             guard bindsUsername, !request.isUsernameCertified else { return .allow(grant) }
-            guard let subject = try token.subject else {
+            grant.owner = try token.subject
+            grant.replacesUsername = true
+            guard let username = request.username, !username.isEmpty else { return .allow(grant) }
+            guard let subject = grant.owner else {
+                lines.warning(
+                    "A token has no sub, so its client's user name is dropped; add the claim, or set verify_sub: false.",
+                    metadata: ["client.id": "\(request.clientID.escaped)"])
                 grant.dropsUsername = true
                 return .allow(grant)
             }
-            guard request.username.map({ $0.bytes == subject.bytes }) ?? true else {
+            guard username.bytes == subject.bytes else {
                 lines.warning(
                     "A token's sub is not its client's user name; verify_sub: false accepts that.",
                     metadata: ["client.id": "\(request.clientID.escaped)", "token.sub": "\(subject.bounded)"])
                 return .deny(.invalidToken)
             }
-            grant.replacesUsername = true
             return .allow(grant)
         } catch {
             lines.warning(
