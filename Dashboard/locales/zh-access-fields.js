@@ -43,6 +43,8 @@ export default {
     ["匹配 $ 主题", "允许规则开头的 `+` 或 `#` 是否也匹配 `$SYS/…`。"],
   "match_dollar: Whether a leading `+` or `#` in a row that allows also matches `$SYS/…`. In a row that denies, it always does.":
     ["匹配 $ 主题", "允许规则开头的 `+` 或 `#` 是否也匹配 `$SYS/…`。在拒绝规则中始终匹配。"],
+  "match_dollar: Whether a leading `+` or `#` in an `acl.conf` rule that allows also matches `$SYS/…`.":
+    ["匹配 $ 主题", "`acl.conf` 中允许规则开头的 `+` 或 `#` 是否也匹配 `$SYS/…`。"],
   "method: The HTTP method.": ["请求方式", "HTTP 方法。"],
   "name: The algorithm.": ["密码加密方式", "密码哈希所用的算法。"],
   "parallelism: scrypt's p.": ["并行度", "scrypt 的参数 p。"],

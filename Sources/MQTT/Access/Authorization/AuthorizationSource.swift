@@ -36,6 +36,7 @@ struct FileSourceOptions: SourceType {
 
     private let path: String?
     private let rules: YAMLNode?
+    private let allowsDollar: Bool
 
     init(_ keys: KeySection) {
         let path = Field("path", .nonEmptyString, doc: "A YAML file with \"rules\", or EMQX's `acl.conf`.")
@@ -49,6 +50,9 @@ struct FileSourceOptions: SourceType {
         }
         self.path = keys.declare(path)
         self.rules = keys.declare(rules, emqx: .absent)
+        allowsDollar = keys.declare(
+            "match_dollar", .bool, default: false, emqx: .absent,
+            doc: "Whether a leading `+` or `#` in an `acl.conf` rule that allows also matches `$SYS/…`.")
     }
 
     var files: [String] { path.map { [$0] } ?? [] }
@@ -63,6 +67,12 @@ struct FileSourceOptions: SourceType {
 
     /// - Parameter readFile: returns nil for a missing file.
     func read(_ readFile: (String) throws(AccessFailure) -> [UInt8]?) throws(AccessFailure) -> AccessRules {
+        var list = try parse(readFile).rules
+        for index in list.indices where allowsDollar { list[index].inheritsDollar = false }
+        return AccessRules(list)
+    }
+
+    private func parse(_ readFile: (String) throws(AccessFailure) -> [UInt8]?) throws(AccessFailure) -> AccessRules {
         guard let rules else { return try AccessFile.read(path ?? "", with: readFile) }
         guard let text = rules.text else { return try AccessFile.rules(rules, name: "authorization.sources") }
         return try AccessFile.rules(in: SourceFile(name: "rules", text: text))

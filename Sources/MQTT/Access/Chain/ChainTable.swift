@@ -15,7 +15,7 @@ package struct ChainDefinitions: Sendable, Equatable {
     var entries: [ChainKind: [Entry]] = [:]
     /// Keys of `authorization` that replace the configuration's.
     var settings: JSONValue?
-    /// What the node has added by itself, and so yields to what a user writes later.
+    /// The settings that the node added itself. A user's later setting replaces them.
     var implied: Set<Implied> = []
 
     enum Implied: String, Sendable {
@@ -47,7 +47,8 @@ package struct ChainDefinitions: Sendable, Equatable {
 }
 
 extension ChainDefinitions {
-    init?(_ json: JSONValue?) {
+    /// - Parameter isSeed: whether omitted keys have today's defaults, as in the configuration.
+    init?(_ json: JSONValue?, isSeed: Bool = false) {
         guard let json, json.members != nil else { return nil }
         settings = json["settings"]
         implied = Set((json["implied"]?.items ?? []).compactMap { $0.string.flatMap(Implied.init(rawValue:)) })
@@ -56,34 +57,42 @@ extension ChainDefinitions {
             guard let items = list.items else { return nil }
             entries[kind] = []
             for item in items {
-                guard let entry = Entry(stored: item) else { return nil }
+                guard let entry = Entry(stored: item, isSeed: isSeed) else { return nil }
                 entries[kind, default: []].append(entry)
             }
         }
     }
 }
 
-/// A token authenticator's `verify_sub` is stored beside its definition, since versions up to 0.5.0 refuse a key that they
-/// do not know. An entry that they have stored lacks it, and keeps their behaviour.
+/// A key whose default has changed since version 0.5.0 is stored beside its definition, as null if it is not set. An entry
+/// without that marker comes from such a version, and gets the old default.
 extension ChainDefinitions.Entry {
-    private static let verifiesSubject = "verify_sub"
+    /// A new key is left out of the stored definition, since those versions refuse a key that they do not know.
+    private static func changedKey(of id: String) -> (name: String, oldDefault: JSONValue, isNew: Bool)? {
+        switch id {
+        case "jwt": ("verify_sub", .boolean(false), true)
+        case "file": ("match_dollar", .boolean(true), true)
+        case "postgresql", "mysql", "redis": ("match_dollar", .boolean(true), false)
+        default: nil
+        }
+    }
 
     fileprivate var json: JSONValue {
         var (json, definition): (JSONValue, JSONValue) = (["id": .string(id)], self.definition)
-        if id == "jwt" {
-            json[Self.verifiesSubject] = definition[Self.verifiesSubject] ?? .boolean(true)
-            definition[Self.verifiesSubject] = nil
+        if let key = Self.changedKey(of: id) {
+            json[key.name] = definition[key.name] ?? JSONValue.null
+            if key.isNew { definition[key.name] = nil }
         }
         json["definition"] = definition
         json["position"] = position.map(JSONValue.integer) ?? .null
         return json
     }
 
-    fileprivate init?(stored item: JSONValue) {
+    fileprivate init?(stored item: JSONValue, isSeed: Bool) {
         guard let id = item["id"]?.string, var definition = item["definition"] else { return nil }
-        if id == "jwt", definition[Self.verifiesSubject] == nil {
-            let value = item[Self.verifiesSubject] ?? .boolean(false)
-            if value != .boolean(true) { definition[Self.verifiesSubject] = value }
+        if let key = Self.changedKey(of: id), definition[key.name] == nil {
+            let value: JSONValue = item[key.name] ?? (isSeed ? JSONValue.null : key.oldDefault)
+            if value != .null { definition[key.name] = value }
         }
         self.init(id: id, definition: definition, position: item["position"]?.integer.map { max(0, $0) })
     }
