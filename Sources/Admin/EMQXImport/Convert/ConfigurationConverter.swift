@@ -43,6 +43,15 @@ struct ConfigurationConverter {
         let seed = SeedConverter(context: context)
         if let table = input.tables[MnesiaTable.users] { try seed.addUsers(of: table, owner: context.builtInUsers) }
         if let table = input.tables[MnesiaTable.accessRules] { try seed.addRules(of: table) }
+        // Seeded rules would get an authorizer that EMQX did not have.
+        if context.seeds["acl"] != nil, var authorization = result["authorization"] {
+            let sources = authorization["sources"]?.items ?? []
+            if !sources.contains(where: { $0["type"]?.text == "built_in_database" }) {
+                let disabled = Setting.map(["type": .text("built_in_database"), "enable": .flag(false)])
+                authorization["sources"] = .list(sources + [disabled])
+                result["authorization"] = authorization
+            }
+        }
         try BanConverter(context: context).convert()
         if context.isEditable { EditableChains(context).move(from: &result) }
         result["mqtt"] = mqtt.value

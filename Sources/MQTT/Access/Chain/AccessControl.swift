@@ -141,35 +141,18 @@ package final class AccessControl: Sendable {
 
     /// A change that creates the source of the built-in rules; nil if there is one, enabled or not.
     package var addingBuiltInSource: ChainTable.Change? {
-        let id = BuiltInSourceOptions.name
-        guard !settings.authorization.listsBuiltInSource, !chainTable.names(in: .authorization).contains(id) else {
-            return nil
-        }
-        return { definitions in
-            guard !definitions.entries[.authorization, default: []].contains(where: { $0.id == id }) else { return }
-            let entry = ChainDefinitions.Entry(id: id, definition: ["type": .string(id)], position: 0)
-            definitions.entries[.authorization, default: []].insert(entry, at: 0)
-            definitions.implied.insert(.builtInSource)
-        }
+        let configured = settings.authorization
+        guard chainTable.definitions.lacksBuiltInSource(configured) else { return nil }
+        return { $0.addBuiltInSource(configured) }
     }
 
     /// The change, with `no_match: deny` if it enables the first source. That value is stored, so that nodes of all
     /// versions apply it, and so that sources which an earlier version has stored without one keep their `allow`.
     package func denyingByDefault(_ change: @escaping ChainTable.Change) -> ChainTable.Change {
-        guard !settings.authorization.isConfigured else { return change }
-        return { [self] definitions throws(AccessFailure) in
-            let hadSource = hasSource(definitions)
+        { [self] definitions throws(AccessFailure) in
+            let hadSource = definitions.hasSource
             try change(&definitions)
-            guard !hadSource, hasSource(definitions), definitions.settings?["no_match"] == nil else { return }
-            let deny: JSONValue = ["no_match": "deny"]
-            definitions.settings = definitions.settings?.overlaid(by: deny) ?? deny
-            definitions.implied.insert(.noMatch)
-        }
-    }
-
-    private func hasSource(_ definitions: ChainDefinitions) -> Bool {
-        definitions.entries[.authorization, default: []].contains {
-            ChainEditor.Entry(id: $0.id, definition: $0.definition, isFromFile: false).isEnabled
+            if !hadSource { definitions.denyByDefault(settings.authorization) }
         }
     }
 

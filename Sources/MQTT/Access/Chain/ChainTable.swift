@@ -35,7 +35,7 @@ package struct ChainDefinitions: Sendable, Equatable {
         }
     }
 
-    fileprivate var json: JSONValue {
+    var json: JSONValue {
         var json: JSONValue = [:]
         json["settings"] = settings
         if !implied.isEmpty { json["implied"] = .array(implied.map(\.rawValue).sorted().map(JSONValue.string)) }

@@ -12,7 +12,8 @@ package struct InitialData: Sendable {
     private var ruleSubjects: Set<BuiltInRules.Subject> = []
     private var accounts: AccountTable?
     private var bans: BanTable?
-    private var chains = ChainDefinitions()
+    /// The seed as version 0.5.0 planted it, and as this version does.
+    private var chains: [ChainDefinitions] = []
 
     /// Copies the seed files that the data directory lacks.
     init(_ settings: AccessSettings, administrator: Account?, dataDirectory: String?) throws(AccessFailure) {
@@ -38,20 +39,34 @@ package struct InitialData: Sendable {
                 } catch { throw AccessFailure("seed.users \(path): \(error)") }
             } ?? []
         userNames.formUnion(seededUsers)
-        let rules = try Self.plant(seed.accessRules, as: BuiltInRules.fileName, in: dataDirectory) {
-            path, _ throws(AccessFailure) in try BuiltInRules(path: path)
-        }
-        ruleSubjects = Set(rules?.list.map(\.subject) ?? [])
+        try plantAuthorization(settings, in: dataDirectory)
         accounts = try Self.plant(seed.accounts, as: AccountTable.fileName, in: dataDirectory) {
             path, _ throws(AccessFailure) in try AccountTable(path: path)
         }
         bans = try Self.plant(seed.bans, as: BanTable.fileName, in: dataDirectory) {
             path, _ throws(AccessFailure) in try BanTable(path: path)
         }
-        let chains = try Self.plant(seed.chains, as: ChainTable.fileName, in: dataDirectory) {
+    }
+
+    /// The chains are written first, so that an interrupted start leaves no rules without their authorizer.
+    private mutating func plantAuthorization(_ settings: AccessSettings, in directory: String?) throws(AccessFailure) {
+        let seed = settings.seed
+        let rules = try Self.load(seed.accessRules, as: BuiltInRules.fileName, in: directory) {
+            path, _ throws(AccessFailure) in try BuiltInRules(path: path)
+        }
+        ruleSubjects = Set(rules?.content.subjects ?? [])
+        let file = try Self.load(seed.chains, as: ChainTable.fileName, in: directory) {
             path, _ throws(AccessFailure) in try ChainTable(path: path)
         }
-        if let chains { self.chains = chains.definitions }
+        let given = ChainDefinitions(file.flatMap { JSONValue($0.bytes) }, isSeed: true) ?? ChainDefinitions()
+        let hasRules = (rules?.content.count ?? 0) > 0
+        chains = [file?.content.definitions ?? given, given.planted(settings.authorization, withRules: hasRules)]
+        let rulesPath = try Self.missingFile(BuiltInRules.fileName, in: directory)
+        let planted = given.planted(settings.authorization, withRules: hasRules && rulesPath != nil)
+        if file != nil || !planted.isEmpty, let path = try Self.missingFile(ChainTable.fileName, in: directory) {
+            try SecretFile.replace(path, with: planted.json.encoded(pretty: true))
+        }
+        if let rules, let rulesPath { try SecretFile.replace(rulesPath, with: rules.bytes) }
     }
 
     /// Nil if there is nothing to add.
@@ -75,7 +90,7 @@ package struct InitialData: Sendable {
     }
 
     package func isExtended(_ table: BanTable, now: Int64) -> Bool { !table.isEmpty(now: now, apartFrom: bans) }
-    package func isExtended(_ table: ChainTable) -> Bool { !table.isEmpty && table.definitions != chains }
+    package func isExtended(_ table: ChainTable) -> Bool { !table.isEmpty && !chains.contains(table.definitions) }
 
     /// How many names of the seed files the tables have.
     package func seededCount(_ users: UserStore, _ rules: BuiltInRules) -> Int {
@@ -83,21 +98,31 @@ package struct InitialData: Sendable {
     }
 
     /// Checks a seed file, and copies it unless the data directory has that table.
-    /// - Returns: what `read` makes of it; nil without a seed, or if it has been removed after it filled the table.
     private static func plant<Content>(
         _ seed: String?, as name: String, in dataDirectory: String?,
         read: (_ path: String, _ bytes: [UInt8]) throws(AccessFailure) -> Content
     ) throws(AccessFailure) -> Content? {
+        guard let file = try load(seed, as: name, in: dataDirectory, read: read) else { return nil }
+        if let path = try missingFile(name, in: dataDirectory) { try SecretFile.replace(path, with: file.bytes) }
+        return file.content
+    }
+
+    /// - Returns: nil without a seed, or if it has been removed after it filled the table.
+    private static func load<Content>(
+        _ seed: String?, as name: String, in dataDirectory: String?,
+        read: (_ path: String, _ bytes: [UInt8]) throws(AccessFailure) -> Content
+    ) throws(AccessFailure) -> (content: Content, bytes: [UInt8])? {
         guard let seed else { return nil }
-        let table = dataDirectory.map { "\($0)/\(name)" }
-        var isFilled = false
-        if let table { isFilled = try SecretFile.read(table) != nil }
-        guard let bytes = try SecretFile.read(seed) else {
-            guard isFilled else { throw AccessFailure("seed: \(seed) does not exist") }
-            return nil
+        if let bytes = try SecretFile.read(seed) { return (try read(seed, bytes), bytes) }
+        guard dataDirectory != nil, try missingFile(name, in: dataDirectory) == nil else {
+            throw AccessFailure("seed: \(seed) does not exist")
         }
-        let content = try read(seed, bytes)
-        if let table, !isFilled { try SecretFile.replace(table, with: bytes) }
-        return content
+        return nil
+    }
+
+    /// Returns the path of a table that the data directory lacks.
+    private static func missingFile(_ name: String, in dataDirectory: String?) throws(AccessFailure) -> String? {
+        guard let path = dataDirectory.map({ "\($0)/\(name)" }), try SecretFile.read(path) == nil else { return nil }
+        return path
     }
 }

@@ -20,10 +20,14 @@ package struct StoredAccessControl {
             definitions = ChainDefinitions(JSONValue(bytes))
         } else if access(path, R_OK) != 0, errno == EACCES {
             definitions = nil
-        } else if let seed = settings.seed.chains {
-            definitions = ChainDefinitions(readFile(seed).flatMap { JSONValue($0) })
         } else {
-            definitions = ChainDefinitions()
+            var seed: ChainDefinitions? = ChainDefinitions()
+            if let file = settings.seed.chains {
+                seed = ChainDefinitions(readFile(file).flatMap { JSONValue($0) }, isSeed: true)
+            }
+            let getsRules =
+                settings.seed.accessRules != nil && readFile(dataDirectory + "/" + BuiltInRules.fileName) == nil
+            definitions = seed?.planted(settings.authorization, withRules: getsRules)
         }
     }
 
@@ -62,14 +66,14 @@ package struct StoredAccessControl {
     /// The warnings about the configuration's own sources that are errors.
     package var identityErrors: [IdentityWarning] { identityErrors(in: settings.authorization.sources) }
 
-    /// The same for all sources and the built-in rules.
+    /// Returns the identity errors of all sources and of the built-in rules.
     func identityErrors(with rules: BuiltInRules) -> [IdentityWarning] {
         guard !settings.allowsUnverifiedNames else { return [] }
         return identityErrors(in: sources) + IdentityCheck(settings.names, logins: logins).warnings(rules)
     }
 
-    /// The rules of a service or a database are unknown. They must grant access unless `no_match` allows, and a listener
-    /// that is open only to this machine does not count for them.
+    /// A remote source's rules are unknown, so it is assumed to grant access unless `no_match` is `allow`. Local-only
+    /// listeners are ignored for it.
     private func identityErrors(in sources: [SourceSettings]) -> [IdentityWarning] {
         guard !settings.allowsUnverifiedNames else { return [] }
         let mayOnlyDeny = settings.authorization.noMatch == .allow || definitions?.settings?["no_match"] == "allow"
