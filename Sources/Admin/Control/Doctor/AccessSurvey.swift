@@ -8,6 +8,7 @@ import NodeConfig
 struct AccessSurvey {
     let logins: [ListenerLogin]
     let identityWarnings: [IdentityWarning]
+    let gaps: [AccessGap]
     /// See ``DoctorFacts/Installation/restrictsAccess``.
     let restrictsAccess: Bool?
     private let environment: Environment
@@ -19,6 +20,7 @@ struct AccessSurvey {
         environment = .process()
         logins = control.logins
         identityWarnings = control.identityWarnings()
+        gaps = control.gaps
         sources = control.editor(of: .authorization).entries.filter(\.isEnabled).map { ($0.id, $0.definition) }
         let hasRules = control.rules.count > 0
         restrictsAccess =
@@ -33,6 +35,7 @@ struct AccessSurvey {
         let stored = StoredAccessControl(settings, dataDirectory: directory) { FileReading.bytes(ofFile: $0) }
         logins = stored.logins
         identityWarnings = stored.identityWarnings
+        gaps = stored.gaps
         sources = settings.authorization.sources.map { ($0.id, $0.shown) }
         let restricts =
             Self.denies(settings.authorization) || settings.grantsRules

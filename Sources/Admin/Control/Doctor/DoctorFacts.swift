@@ -34,6 +34,8 @@ package struct DoctorFacts: ControlMessage {
         /// Whether any access rule can deny; nil if only the running node can tell.
         package var restrictsAccess: Bool?
         package var identityWarnings: [IdentityWarning]
+        /// A node of version 0.5.0 does not report them.
+        package var accessGaps: [AccessGap]?
         /// The dashboard's address without TLS.
         package var plainDashboard: String?
         package var isDashboardBehindProxy: Bool

@@ -40,7 +40,7 @@ struct InstallationSurvey {
         let disk = ([dataDirectory] + HostFile.parents(of: dataDirectory)).lazy.compactMap(HostStatus.disk).first
         return DoctorFacts.Installation(
             listeners: configuration.listeners.compactMap(listener), restrictsAccess: access.restrictsAccess,
-            identityWarnings: Array(access.identityWarnings.prefix(Self.maxIdentityWarnings)),
+            identityWarnings: Array(access.identityWarnings.prefix(Self.maxIdentityWarnings)), accessGaps: access.gaps,
             plainDashboard: configuration.api.http?.description,
             isDashboardBehindProxy: !configuration.api.trustedProxies.isEmpty, links: links, addresses: addresses,
             certificates: certificates.problems, openSecrets: secrets.openFiles(isInNode: isInNode),

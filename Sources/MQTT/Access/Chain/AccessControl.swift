@@ -230,6 +230,10 @@ package final class AccessControl: Sendable {
         return check.mountpointWarnings + ofSources + (asksRules ? check.warnings(rules) : [])
     }
 
+    package var gaps: [AccessGap] {
+        AccessGap.all(in: chainTable.definitions, settings.authorization, hasRules: rules.count > 0)
+    }
+
     /// Logs how many lines were left out lately. To be called now and then.
     package func flushLines() { resources.lines.flush() }
 

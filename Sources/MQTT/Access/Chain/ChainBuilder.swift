@@ -131,10 +131,8 @@ struct ChainBuilder: Sendable {
                 "The API's authorization settings cannot be read, so no_match is deny.", metadata: ["error": "\(error)"]
             )
         }
-        if !authorization.isConfigured, !sources.isEmpty {
-            resources.lines.warning(
-                "The stored authorizers allow whatever matches no rule; set no_match to deny, or to allow if that is meant.",
-                metadata: [:])
+        for gap in AccessGap.all(in: definitions, settings.authorization, hasRules: resources.rules.count > 0) {
+            resources.lines.warning("\(gap.problem); \(gap.remedy).", metadata: [:])
         }
         // Without the API's changes, loading the configuration has reported it.
         if !definitions.isEmpty, authorization.noMatch == .allow,

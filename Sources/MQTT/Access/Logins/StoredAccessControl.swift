@@ -63,6 +63,11 @@ package struct StoredAccessControl {
             }
     }
 
+    package var gaps: [AccessGap] {
+        guard let definitions else { return [] }
+        return AccessGap.all(in: definitions, settings.authorization, hasRules: (builtInRules?.count ?? 0) > 0)
+    }
+
     /// The warnings about the configuration's own sources that are errors.
     package var identityErrors: [IdentityWarning] { identityErrors(in: settings.authorization.sources) }
 

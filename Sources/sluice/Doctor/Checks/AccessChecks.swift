@@ -11,6 +11,9 @@ enum AccessChecks {
             var found = installation.listeners.flatMap { [login($0, activity), transport($0), proxies($0)] }
             found += [accessRules(installation), dashboard(installation), uncheckedProxy(installation)]
             found += [installation.links.flatMap(cookie), installation.links.flatMap(port)]
+            for gap in installation.accessGaps ?? [] {
+                found.append(Finding(.warning, .listeners, gap.rawValue, gap.problem, next: gap.remedy))
+            }
             let all = found.compactMap { $0 } + identities(installation) + installation.openSecrets.map(secret)
             return all.map { finding in
                 var finding = finding
@@ -104,12 +107,12 @@ enum AccessChecks {
     }
 
     private static func identities(_ installation: DoctorFacts.Installation) -> [Finding] {
-        let exposed = installation.listeners.filter { $0.isExposed && $0.login == .required }.map(\.id)
-        let warnings = installation.identityWarnings.filter { $0.listeners.contains(where: exposed.contains) }
-        return warnings.map { warning in
+        let withLogin = installation.listeners.filter { $0.login == .required }.map(\.id)
+        return installation.identityWarnings.map { warning in
             let parts = warning.message.split(separator: "; ")
             return Finding(
-                .warning, .listeners, "access_rule_trusts_name", about: "\(warning.source):\(warning.name.rawValue)",
+                warning.listeners.contains(where: withLogin.contains) ? .warning : .note, .listeners,
+                "access_rule_trusts_name", about: "\(warning.source):\(warning.name.rawValue)",
                 parts.dropLast().joined(separator: "; ").capitalised, next: String(parts.last ?? ""))
         }
     }
