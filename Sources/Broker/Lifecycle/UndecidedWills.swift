@@ -24,12 +24,12 @@ final class UndecidedWills {
     private static let batchSize = 1000
 
     private let context: ShardContext
-    private let questions: WillQuestions
+    private let questions: AuthorizerQueue
     /// One for each client, because a device may reconnect many times in an outage.
     private var entries: [ByteString: Entry] = [:]
     private var turns = Deque<ByteString>()
 
-    init(questions: WillQuestions, context: ShardContext) {
+    init(questions: AuthorizerQueue, context: ShardContext) {
         self.context = context
         self.questions = questions
     }

@@ -16,7 +16,7 @@ final class WillPublisher {
         let at: Int64
     }
 
-    let questions: WillQuestions
+    let questions: AuthorizerQueue
     let undecided: UndecidedWills
     private let context: ShardContext
     private let access: AccessControl?
@@ -45,7 +45,7 @@ final class WillPublisher {
         self.pipeline = pipeline
         self.retained = retained
         self.admission = admission
-        questions = WillQuestions(scheduler: scheduler, context: context)
+        questions = AuthorizerQueue(scheduler: scheduler, context: context)
         undecided = UndecidedWills(questions: questions, context: context)
         self.records = records
         self.ownership = ownership

@@ -131,7 +131,7 @@ final class DelayedPublisher {
         } else if let access, message.isPublisherBanned(by: access, wall: context.wall) {
             drop = .banned
         } else {
-            // Every message needs writable storage, so that line gives it a turn as soon as it may have one.
+            // The retry joins the queue for writable storage, which every delayed message needs.
             let retry = { self.add(entry, toLineOf: .unwritableStorage) }
             guard let isAllowed = rights.isAllowed(message, retry: retry) else { return .undecided }
             if !isAllowed { drop = .notAuthorized }

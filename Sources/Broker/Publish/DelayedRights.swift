@@ -7,7 +7,7 @@ final class DelayedRights {
 
     private let access: AccessControl?
     private let context: ShardContext
-    private let questions: WillQuestions
+    private let questions: AuthorizerQueue
     /// The remote authorizers' answers about the messages that have not left yet, and the generation of the access rules
     /// in which they were asked.
     private var answers: [MessageID: (isAllowed: Bool, generation: UInt64)] = [:]
@@ -18,7 +18,7 @@ final class DelayedRights {
     init(access: AccessControl?, scheduler: TaskScheduler, context: ShardContext) {
         self.access = access
         self.context = context
-        questions = WillQuestions(scheduler: scheduler, context: context)
+        questions = AuthorizerQueue(scheduler: scheduler, context: context)
     }
 
     /// - Parameter retry: called once in a later tick, if there is no decision yet.

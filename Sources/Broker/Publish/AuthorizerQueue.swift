@@ -5,7 +5,7 @@ import DequeModule
 ///
 /// A stop or a network failure ends thousands of connections at once. In an authorizer's own queue, most of their wills would
 /// time out, and so would the packets of connected clients.
-final class WillQuestions {
+final class AuthorizerQueue {
     private struct Pending {
         let chain: AuthorizationChain
         let source: Int
@@ -16,11 +16,11 @@ final class WillQuestions {
         let done: (AccessDecision?) -> Void
     }
 
-    /// For the node. Further wills get no decision, like those that have been queued for ``maxWait`` milliseconds.
+    /// For the node. Further questions get no decision, like those that have been queued for ``maxWait`` milliseconds.
     private static let maxQueued = 100_000
     private static let maxWait: Int64 = 60_000
 
-    /// The wills on which an authorizer has decided.
+    /// The questions on which an authorizer has decided.
     private(set) var decidedCount = 0
     private(set) var hasLastFailed = false
     private let scheduler: TaskScheduler
