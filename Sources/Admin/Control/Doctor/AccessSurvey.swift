@@ -24,7 +24,7 @@ struct AccessSurvey {
         sources = control.editor(of: .authorization).entries.filter(\.isEnabled).map { ($0.id, $0.definition) }
         let hasRules = control.rules.count > 0
         restrictsAccess =
-            Self.denies(control.authorizationChain.settings) || control.settings.grantsRules
+            control.authorizationChain.settings.deniesUnmatched || control.settings.grantsRules
             || sources.contains { $0.id != Self.builtInSource || hasRules }
     }
 
@@ -38,7 +38,7 @@ struct AccessSurvey {
         gaps = stored.gaps
         sources = settings.authorization.sources.map { ($0.id, $0.shown) }
         let restricts =
-            Self.denies(settings.authorization) || settings.grantsRules
+            settings.authorization.deniesUnmatched || settings.grantsRules
             || sources.contains { $0.id != Self.builtInSource }
         // The API may have stored sources and rules.
         let mayHaveMore = !sources.isEmpty || access(directory + "/chains.json", F_OK) == 0 || errno != ENOENT
@@ -57,9 +57,5 @@ struct AccessSurvey {
             var problems: [ConfigProblem] = []
             return (user, Interpolator(environment: environment).resolve(node, &problems))
         }
-    }
-
-    private static func denies(_ settings: AuthorizationSettings) -> Bool {
-        settings.isConfigured && settings.noMatch == .deny
     }
 }

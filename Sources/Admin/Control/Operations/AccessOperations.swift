@@ -80,7 +80,7 @@ package enum AccessOperations {
 
     package struct RulesChanged: ControlMessage {
         package var result = "ok"
-        /// Why the change has no effect yet.
+        /// Why the change does less or more than its rules say.
         package var note: String?
         /// Of the rules that were added; nil for none.
         package var warnings: [IdentityWarning]?
@@ -314,7 +314,8 @@ package enum AccessOperations {
     private static func activate(_ added: [RuleList], areFirst: Bool, _ plane: ControlPlane) throws -> RulesChanged {
         let access = plane.access.access
         guard added.contains(where: { !$0.rules.isEmpty }) else { return RulesChanged() }
-        if let change = access.addingBuiltInSource { try plane.access.change(chains: change) }
+        let activation = access.addingBuiltInSource
+        if let activation { try plane.access.change(chains: activation) }
         let check = access.identityCheck
         var (warnings, overlaps) = ([IdentityWarning](), [String]())
         for list in added {
@@ -326,8 +327,18 @@ package enum AccessOperations {
                 overlaps = RuleOverlap(list.rules[0]).warnings(at: earlierCount, of: subject, in: access.rules)
             }
         }
+        var note: String?
+        if !access.asksRules {
+            note = "it has no effect: the source built_in_database is disabled"
+        } else if access.authorizationChain.settings.deniesUnmatched {
+            if activation != nil {
+                note = "this has turned on the source built_in_database, and what no rule allows is denied"
+            }
+        } else if added.flatMap(\.rules).allSatisfy({ $0["permission"]?.string == "allow" }) {
+            note = "a rule that allows restricts nothing, since authorization.no_match is allow"
+        }
         return RulesChanged(
-            note: access.asksRules ? nil : "it has no effect: the source built_in_database is disabled",
+            note: note,
             warnings: warnings.nilIfEmpty, overlaps: overlaps.nilIfEmpty)
     }
 

@@ -12,6 +12,8 @@ final class APIRequest {
     private var missing: Set<String> = []
     /// About the access rules that the request has stored.
     var warnings: [IdentityWarning] = []
+    /// See ``AccessOperations/RulesChanged/note``.
+    var note: String?
 
     init(plane: ControlPlane, head: RequestHead, pathValues: [String: String], body: [UInt8], credential: Credential) {
         self.plane = plane

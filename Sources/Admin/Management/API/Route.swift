@@ -56,7 +56,12 @@ struct Route: Sendable {
     }
 
     /// Adds the request's warnings as a header, since its response has no body.
-    var reportingWarnings: Route { reportingWarning { $0.warnings.first.map { "a rule \($0.advice)" } } }
+    var reportingWarnings: Route {
+        reportingWarning { request in
+            let parts: [String] = [request.note, request.warnings.first.map { "a rule \($0.advice)" }].compactMap { $0 }
+            return parts.isEmpty ? nil : parts.joined(separator: "; ")
+        }
+    }
 
     /// - Parameter warning: called after a request has succeeded.
     func reportingWarning(_ warning: @escaping @Sendable (APIRequest) throws -> String?) -> Route {

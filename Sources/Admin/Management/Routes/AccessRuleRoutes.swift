@@ -92,6 +92,8 @@ enum AccessRuleRoutes {
     private static func change(
         _ mode: AccessOperations.RuleMode, _ lists: [AccessOperations.RuleList], _ request: APIRequest
     ) throws {
-        request.warnings = try request.run(AccessOperations.changeRules, .init(mode: mode, lists: lists)).warnings ?? []
+        let changed = try request.run(AccessOperations.changeRules, .init(mode: mode, lists: lists))
+        request.warnings = changed.warnings ?? []
+        request.note = changed.note
     }
 }

@@ -70,6 +70,8 @@ package struct AuthorizationSettings: Sendable {
         }
     }
 
+    package var deniesUnmatched: Bool { isConfigured && noMatch == .deny }
+
     /// Whether every request without rules of its own is denied, although no key says so.
     package var deniesAllByDefault: Bool { isConfigured && !setsNoMatch && sources.isEmpty }
 
