@@ -101,6 +101,7 @@ final class Authorizer {
 
     /// Sets or replaces a client's identity, and drops the decisions for the previous one.
     func setClient(_ client: ClientAccess, of connection: Connection) {
+        let client = connection.endpoints.isProxiedFromRemote ? client.with(isProxiedFromRemote: true) : client
         connection.authorization.deallocate()
         connection.authorization = AuthorizationState(client: client)
         if let session = connection.session {

@@ -64,7 +64,9 @@ package final class AuthorizationChain: Sendable {
 
     /// Only a rule lets a client publish to `$SYS/…`, or subscribe to it from another machine. [MQTT-4.7.2-1]
     private func byDefault(_ client: ClientAccess, _ request: AccessRequest) -> AccessDecision {
-        if request.readsSystem, !settings.allowsRemoteSystem, NetworkAddress(client.peerHost)?.isLoopback != true {
+        if request.readsSystem, !settings.allowsRemoteSystem,
+            client.isProxiedFromRemote || NetworkAddress(client.peerHost)?.isLoopback != true
+        {
             return AccessDecision(isAllowed: false, source: .byDefault)
         }
         guard settings.isConfigured || client.ownRules != nil else {

@@ -7,6 +7,8 @@ package final class ClientAccess: Sendable {
     package let username: String?
     /// The numeric address.
     package let peerHost: String
+    /// Whether a proxy has said that the client is on another machine, whatever ``peerHost`` is. It is not stored.
+    let isProxiedFromRemote: Bool
     package let listenerID: String
     package let certificate: PeerCertificate?
     package let isSuperuser: Bool
@@ -32,11 +34,12 @@ package final class ClientAccess: Sendable {
         clientID: String, username: String? = nil, peerHost: String = "", listenerID: String = "",
         certificate: PeerCertificate? = nil, isSuperuser: Bool = false, isAnonymous: Bool = false,
         isLocalUser: Bool = false, ownRules: AccessRules? = nil, expiry: Expiry? = nil, owner: String? = nil,
-        attributes: ClientAttributes = ClientAttributes(), mountpoint: String = ""
+        attributes: ClientAttributes = ClientAttributes(), mountpoint: String = "", isProxiedFromRemote: Bool = false
     ) {
         self.clientID = clientID
         self.username = username
         self.peerHost = peerHost
+        self.isProxiedFromRemote = isProxiedFromRemote
         self.listenerID = listenerID
         self.certificate = certificate
         self.isSuperuser = isSuperuser
@@ -52,14 +55,15 @@ package final class ClientAccess: Sendable {
     /// The same client with the given values replaced.
     package func with(
         clientID: String? = nil, isSuperuser: Bool? = nil, mountpoint: String? = nil,
-        attributes: ClientAttributes? = nil, expiry: Expiry? = nil
+        attributes: ClientAttributes? = nil, expiry: Expiry? = nil, isProxiedFromRemote: Bool? = nil
     ) -> ClientAccess {
         ClientAccess(
             clientID: clientID ?? self.clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isSuperuser: isSuperuser ?? self.isSuperuser, isAnonymous: isAnonymous,
             isLocalUser: isLocalUser, ownRules: ownRules, expiry: expiry ?? self.expiry, owner: owner,
             attributes: attributes ?? self.attributes,
-            mountpoint: mountpoint ?? self.mountpoint)
+            mountpoint: mountpoint ?? self.mountpoint,
+            isProxiedFromRemote: isProxiedFromRemote ?? self.isProxiedFromRemote)
     }
 
     /// The same client after its credentials have expired: it is no superuser, and if it brought rules it is denied
@@ -68,7 +72,7 @@ package final class ClientAccess: Sendable {
         ClientAccess(
             clientID: clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isAnonymous: isAnonymous, ownRules: ownRules == nil ? nil : .denyingAll,
-            owner: owner, attributes: attributes, mountpoint: mountpoint)
+            owner: owner, attributes: attributes, mountpoint: mountpoint, isProxiedFromRemote: isProxiedFromRemote)
     }
 
     /// - Parameter name: the client's that the pattern is for, always the same.
