@@ -156,7 +156,7 @@ package final class AccessControl: Sendable {
         }
     }
 
-    /// The change, which fails if more rules would trust an unverified name after it.
+    /// The change, which fails if another rule would trust an unverified name after it.
     package func verifyingNames(_ change: @escaping ChainTable.Change) -> ChainTable.Change {
         { [self] definitions throws(AccessFailure) in
             let earlier = StoredAccessControl(settings, definitions: definitions).identityErrors(with: rules)

@@ -17,14 +17,16 @@ enum ContentHash {
 
 extension AccessRules {
     /// Of the parsed rules, so that comments, layout and defaults that are written out do not count.
-    var contentHash: UInt64 {
-        let lines = rules.map { rule in
-            [
-                rule.permission.rawValue, rule.who.comparedText, rule.action?.rawValue ?? "", "\(rule.qos)",
-                rule.retain?.description ?? "", rule.topics.map(\.comparedText).sorted().joined(separator: "\0"),
-            ].joined(separator: " ")
-        }
-        return ContentHash.of(lines.joined(separator: "\n").bytes)
+    var contentHash: UInt64 { ContentHash.of(rules.map(\.comparedText).joined(separator: "\n").bytes) }
+}
+
+extension AccessRule {
+    /// It is equal for equal rules.
+    var comparedText: String {
+        [
+            permission.rawValue, who.comparedText, action?.rawValue ?? "", "\(qos)", retain?.description ?? "",
+            topics.map(\.comparedText).sorted().joined(separator: "\0"),
+        ].joined(separator: " ")
     }
 }
 

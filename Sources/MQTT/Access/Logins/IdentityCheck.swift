@@ -71,7 +71,11 @@ package struct IdentityCheck: Sendable {
         zip(1..., rules).compactMap { number, rule in
             guard rule.permission == .allow else { return nil }
             let trusted = unbound.first { $0.name == owner || !$0.placeholders.isDisjoint(with: rule.placeholders) }
-            return trusted.map { IdentityWarning($0, source: source, place: "rule \(number) of \(list)", rule: number) }
+            return trusted.map {
+                IdentityWarning(
+                    $0, source: source, place: "rule \(number) of \(list)", rule: number,
+                    identity: "\(list) \(rule.comparedText)")
+            }
         }
     }
 }

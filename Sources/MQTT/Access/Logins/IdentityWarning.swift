@@ -25,6 +25,12 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
     /// Each binds the name.
     package let settings: [String]
     package private(set) var message = ""
+    /// It identifies the rule or source, wherever that stands in its list.
+    private var identity = ""
+
+    private enum CodingKeys: String, CodingKey {
+        case source, place, rule, name, listeners, needsLogin, hasAlternative, settings, message
+    }
 
     package var description: String { message }
 
@@ -42,13 +48,13 @@ package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
 
     /// Refuses a change that adds warnings. Those that were there before belong to stored rules, which keep working.
     static func refuse(_ warnings: [Self], beyond earlier: [Self]) throws(AccessFailure) {
-        guard warnings.count > earlier.count else { return }
-        let known = Set(earlier.map(\.place))
-        let added = warnings.first { !known.contains($0.place) } ?? warnings[0]
+        let known = Set(earlier.map(\.identity))
+        guard let added = warnings.first(where: { !known.contains($0.identity) }) else { return }
         throw AccessFailure("\(added)\nNext: change the rule or the login; \(waiver)")
     }
 
-    init(_ unbound: UnboundName, source: String, place: String, rule: Int? = nil) {
+    init(_ unbound: UnboundName, source: String, place: String, rule: Int? = nil, identity: String? = nil) {
+        self.identity = identity ?? "\(place) \(unbound.name.rawValue)"
         self.source = source
         self.place = place
         self.rule = rule
