@@ -9,7 +9,8 @@ import Mesh
 ///
 /// Equal states give equal bytes.
 struct MetaSnapshot: Equatable {
-    static let format: UInt8 = 1
+    /// Format 2 has the layout of format 1. It keeps release 0.5.0 from starting in a cluster of feature level 10.
+    static let format: UInt8 = 2
 
     var state: MetaState
     /// Answers by key, the oldest first.
@@ -88,7 +89,7 @@ struct MetaSnapshot: Equatable {
 
     private func head() -> [UInt8] {
         var writer = MetaWriter()
-        writer.byte(Self.format)
+        writer.byte(state.featureLevel >= ClusterFeatures.stateDefaults ? Self.format : 1)
         writer.number(state.sequence)
         writer.number(state.index)
         writer.number(state.rollingHash)
@@ -190,7 +191,9 @@ struct MetaSnapshot: Equatable {
 
     private mutating func readHead(_ reader: inout MetaReader) throws(MetaFormatError) {
         let format = try reader.byte()
-        guard format == Self.format else { throw MetaFormatError("format \(format) needs a newer version") }
+        guard (1...Self.format).contains(format) else {
+            throw MetaFormatError("format \(format) needs a newer version")
+        }
         state.sequence = try reader.number()
         state.index = try reader.number()
         state.rollingHash = try reader.number()
