@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from support import doctor
 from support.access import BUILT_IN, acl, connack, suback, token
 from support.api import serve
 from support.broker import counters, run_sluice
@@ -31,7 +32,8 @@ def test_the_first_rule_enables_its_authorizer_and_denies_the_rest(sluice, clien
     node.api.delete(f"{SOURCES}/built_in_database/rules/all")
     assert (node.api.get(SOURCES)["sources"], no_match(node)) == ([], "allow")
 
-    assert node.ctl("acl", "add", "all", json.dumps(OWN)).stdout == "ok\n"
+    assert "what no rule allows is denied" in node.ctl("acl", "add", "all", json.dumps(OWN)).stdout
+    assert node.ctl("acl", "add", "all", DOOR).stdout == "ok\n"
     wait_for(lambda: [each["topic"] for each in node.api.get("subscriptions")["data"]] == ["devices/pump/#"])
     assert suback(pump, "devices/pump/a", "devices/valve/#", "$SYS/#") == [0, DENIED, DENIED]
 
@@ -63,9 +65,38 @@ def test_a_written_or_stored_allow_stays(sluice):
     source = {"id": "built_in_database", "definition": {"type": "built_in_database"}, "position": 0}
     (node.data / "chains.json").write_text(json.dumps({"authorization": [source]}))
     node.start().wait_for_output("The stored authorizers allow whatever matches no rule")
-    node.ctl("acl", "add", "all", DOOR)
+    assert "restricts nothing" in node.ctl("acl", "add", "all", DOOR).stdout
     node.api.post(SOURCES, {"type": "file", "rules": [OWN]}, 204)
     assert no_match(node) == "allow"
+    assert "no_match_not_set" in doctor.codes(doctor.examine(node))
+    node.api.put("authorization/settings", {"no_match": "allow"})
+    assert "no_match_not_set" not in doctor.codes(doctor.examine(node))
+
+
+def test_stored_rules_without_an_authorizer_are_reported(sluice):
+    node = serve(sluice)
+    node.terminate()
+    (node.data / "acl.json").write_text(json.dumps({"acl": [{"for": "all", "name": "", "rules": [OWN]}]}))
+    assert "access_rules_inactive" in doctor.codes(doctor.examine(node))
+    node.start().wait_for_output("The built-in access rules have no effect")
+    assert "access_rules_inactive" in doctor.codes(doctor.examine(node))
+
+    reply = node.api.request("POST", f"{SOURCES}/built_in_database/rules/all", {"rules": [OWN]})
+    assert "what no rule allows is denied" in reply.headers["sluice-warning"]
+    assert "access_rules_inactive" not in doctor.codes(doctor.examine(node))
+
+
+@pytest.mark.parametrize("seed", ["chains", "acl"])
+@pytest.mark.parametrize(("config", "rest"), [({}, DENIED), ({"authorization": {"no_match": "allow"}}, 0)])
+def test_seeded_rules_deny_the_rest(sluice, client, tmp_path, seed, config, rest):
+    rules = [{"permission": "deny", "topic": "pub/secret"}, {"permission": "allow", "topic": "pub/#"}]
+    content = {
+        "chains": {"authorization": [{"id": "file", "definition": {"type": "file", "rules": rules}}]},
+        "acl": {"acl": [{"for": "all", "name": "", "rules": rules}]},
+    }
+    (tmp_path / "seed.json").write_text(json.dumps(content[seed]))
+    node = sluice({"seed": {seed: str(tmp_path / "seed.json")}, **config})
+    assert suback(client(node, version=5), "pub/a", "pub/secret", "other") == [0, DENIED, rest]
 
 
 @pytest.mark.parametrize(
@@ -107,6 +138,25 @@ def test_a_wildcard_in_an_acl_conf_does_not_grant_sys(sluice, client, keys, code
     assert suback(client(node, version=5), "#", "$SYS/#") == [0, code]
 
 
+def test_a_stored_wildcard_keeps_its_meaning(sluice, client):
+    node, definition = serve(sluice), {"type": "file", "rules": '{allow, all, all, ["#"]}.'}
+    for keys, code in ({}, DENIED), ({"match_dollar": True}, 0):
+        node.api.post(SOURCES, {**definition, **keys}, 204)
+        node.terminate()
+        [entry] = json.loads((node.data / "chains.json").read_text())["authorization"]
+        assert entry["definition"] == definition, "version 0.5.0 can read it"
+        assert suback(client(node.start(), version=5), "$SYS/#") == [code]
+        node.api.delete(f"{SOURCES}/file")
+
+    # This is what version 0.5.0 stored.
+    node.terminate()
+    database = {"type": "redis", "enable": False, "server": "127.0.0.1:1", "cmd": "HGETALL acl:${username}"}
+    entries = [{"id": each["type"], "definition": each} for each in (definition, database)]
+    (node.data / "chains.json").write_text(json.dumps({"authorization": entries, "settings": {"no_match": "deny"}}))
+    assert suback(client(node.start(), version=5), "$SYS/#") == [0]
+    assert node.api.get(f"{SOURCES}/redis")["match_dollar"] is True
+
+
 @pytest.mark.parametrize("rule", ["{permission: alow}", "{permission: allow, who: }"])
 def test_config_show_checks_access_rules(tmp_path, rule):
     (tmp_path / "acl.yaml").write_text(f"rules: [{rule}]\n")
@@ -120,9 +170,22 @@ def test_a_token_decides_the_user_name(sluice, client):
     node = sluice({"authentication": [JWT], **acl(None, OWN)}, env={"KEY": "key"})
     assert connack(node.port, username="b", password=token({"sub": "a"})) == 0x86
     node.wait_for_output("verify_sub: false")
-    for username, claims, codes in ("a", {"sub": "a"}, 0), (None, {"sub": "a"}, 0), ("a", {}, DENIED):
+    for username, claims, codes in *((name, {"sub": "a"}, 0) for name in ("a", "", None)), ("a", {}, DENIED):
         connected = client(node, version=5, username=username, password=token(claims))
         assert suback(connected, "devices/a/#", "devices/b/#") == [codes, DENIED]
+
+
+def test_a_dropped_user_name_gives_no_attributes_and_no_session(sluice, client):
+    tenant = {"set_as_attr": "tenant", "expression": "nth(1, tokens(username, '-'))"}
+    rule = {**OWN, "topic": "${client_attrs.tenant}/#"}
+    config = {"authentication": [JWT], "mqtt": {"client_attrs_init": [tenant]}, **acl(None, rule)}
+    node = sluice(config, env={"KEY": "key"})
+    owner = client(node, "pump", version=5, username="acme-1", password=token({"sub": "acme-1"}))
+    assert suback(owner, "acme/#") == [0]
+    nameless = {"username": "acme-1", "password": token({})}
+    assert suback(client(node, version=5, **nameless), "acme/#") == [DENIED]
+    node.wait_for_output("user name is dropped; add the claim, or set verify_sub: false")
+    assert connack(node.port, client_id="pump", **nameless) == 0x85
 
 
 def test_a_stored_token_authenticator_keeps_its_meaning(sluice):

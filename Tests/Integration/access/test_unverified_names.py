@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from support import doctor
 from support.access import ANY_NAME, BUILT_IN
 from support.api import serve
 from support.broker import merge, run_sluice, to_yaml
@@ -151,6 +152,8 @@ def test_a_running_node_refuses_new_rules_and_keeps_stored_ones(sluice, client, 
     client(node.start(), "pump", username="ann", password="pw").subscribe("devices/pump/#")
     node.api.post(f"{RULES}/all", {"rules": [SAFE, OWN]}, 204)
     assert refuses("POST", f"{RULES}/all", {"rules": [OWN, {**OWN, "topic": "more/${clientid}"}]})
+    assert refuses("POST", f"{RULES}/all", {"rules": [SAFE, {**OWN, "topic": "more/${clientid}"}]})
+    assert "access_rule_trusts_name" in doctor.codes(doctor.examine(node))
 
 
 def test_a_mountpoint_is_judged_by_the_logins_of_its_listener(tmp_path):

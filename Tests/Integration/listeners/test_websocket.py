@@ -5,6 +5,7 @@ import socket
 
 import pytest
 
+from support.access import suback
 from support.mqtt import PINGREQ, PINGRESP, PUBACK, packet
 from support.waiting import holds_for, wait_for
 from support.websocket import BINARY, CONTINUATION, PING, TEXT, WebSocketClient, answer, frame, request
@@ -223,6 +224,14 @@ def test_an_open_loopback_listener_refuses_proxied_remote_clients(sluice):
     for headers in ({"X_Forwarded_For": "127.0.0.2, ::1"}, {"Forwarded": 'for="[::1]:80";proto=https'}):
         with WebSocketClient(broker.ws_port, upgrade=request(**headers)) as local:
             local.ping()
+
+
+def test_a_proxied_remote_client_needs_a_rule_for_sys(sluice):
+    broker = broker_with(sluice, {"allow_anonymous": True})
+    for address, code in ("127.0.0.1", 0), ("203.0.113.9", 0x87):
+        for headers in {"X_Real_IP": address}, {"Forwarded": f"for={address}"}:
+            with WebSocketClient(broker.ws_port, upgrade=request(**headers), version=5) as connected:
+                assert suback(connected, "a", "$SYS/#") == [0, code]
 
 
 def test_an_open_loopback_listener_refuses_foreign_origins(sluice):

@@ -138,3 +138,14 @@ def test_two_chains_do_not_share_the_built_in_users(imported, sluice):
     assert result.left_out == ["listeners.tcp.inner.authentication.1"]
     node = result.start(sluice, free_port())
     assert [connack(at, username="ada", password="pw") == 0 for at in (node.port, port)] == [True, False]
+
+
+@pytest.mark.parametrize("options", [[], ["--editable"]])
+def test_built_in_rules_that_emqx_did_not_use_stay_inactive(imported, sluice, client, options):
+    members = {
+        "cluster.hocon": BUILT_IN + "authorization {no_match = allow, sources = []}",
+        "mnesia/emqx_authn_mnesia": table("emqx_authn_mnesia", user(b"ann", b"pw")),
+        "mnesia/emqx_acl": table("emqx_acl", (0, [("deny", "all", b"#")])),
+    }
+    node = imported({"export.tar.gz": archive(members)}, *options).start(sluice, free_port())
+    assert suback(client(node, version=5, username="ann", password="pw"), "a") == [0]
