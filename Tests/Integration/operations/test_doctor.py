@@ -93,6 +93,7 @@ def test_the_reference_lists_exactly_the_codes():
 
     checks = [path for path in ROOT.glob("Sources/sluice/Doctor/Checks/*.swift") if path.stem != "AlarmChecks"]
     used = set().union(*(words(r'"([a-z]+(?:_[a-z]+)+)"', path) for path in checks))
+    used |= words(r'^    case \w+ = "(\w+)"', "Sources/MQTT/Access/Chain/AccessGap.swift")
     reasons = words(r'^    case \w+ = "(\w+)"', "Sources/Admin/Control/Health/Verdicts/HealthReason.swift")
     alarm_kinds = words(r'^  \["(\w+)"', "Dashboard/core/alarm-kinds.js")
     table = (ROOT / "docs/reference/doctor.md").read_text().split("| `check` | `code` |")[1]
