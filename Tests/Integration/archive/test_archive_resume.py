@@ -66,7 +66,7 @@ def test_a_crash_skips_nothing_and_repeats_rows_with_their_ids(sluice, faulty_re
 
 @pytest.mark.parametrize("sql", [NUMBERS, TOTALS], ids=["stateless", "stateful"])
 def test_rows_in_memory_are_not_saved_as_sent(sluice, sql):
-    broker = start(sluice, r={"sql": sql, "actions": [{"file": {"path": "out.jsonl"}}]})
+    broker = start(sluice, r={"sql": sql, "actions": [{"file": {"path": "out.jsonl", "buffer": {"mode": "memory"}}}]})
     broker.ask("sinks pause", "file:r~1")
     identifier = begin(broker, to_rule="r")
     wait_for(lambda: broker.sink("file:r~1")["queuing"] > 0)
@@ -116,6 +116,7 @@ def test_a_large_state_is_rewritten_and_restored(sluice):
     wait_for(lambda: list((broker.data / "replays").glob("*.[1-9]*.state")), 30)
     broker.terminate()
     ended(broker.start(), identifier)
+    wait_for(lambda: len(sink_lines(broker.data, "out")) >= COUNT)
     assert sink_lines(broker.data, "out") == [{"n": n, "size": 4000 if n >= 500 else 0} for n in range(COUNT)]
 
 
@@ -171,6 +172,7 @@ def test_a_cancelled_or_failed_replay_repeats_nothing(sluice):
     enable(True)
     for _ in range(2):
         assert resume(broker, identifier).stdout == "Replayed 300 messages.\n"
+    wait_for(lambda: len(sink_lines(broker.data, "out")) >= 300)
     assert [row["n"] for row in sink_lines(broker.data, "out")] == list(range(300))
 
 
