@@ -42,7 +42,9 @@ def test_each_row_is_read_in_the_format_of_its_time(sluice: Any) -> None:
     assert "warning" not in edit("int32 temp = 1")
     send(field(1, 90), [80, 90])
     assert "has no field `tmep`" in search("--where", "payload.tmep > 80").stderr
-    assert "was `int32 temp`, and is `sint32 temp`" in edit("sint32 temp = 1")
+    # If the node notices the file before the reload, the warning is in its log instead.
+    reloaded = edit("sint32 temp = 1")
+    wait_for(lambda: "was `int32 temp`, and is `sint32 temp`" in reloaded + node.output, what="the warning")
     send(field(1, 200), [80, 90, 100])
 
     with node.stopped():
