@@ -119,7 +119,7 @@ struct EMQXCompatibilityTests {
     @Test(arguments: [
         ("{}", false, "http"), ("{enable: false, cacertfile: c.pem}", false, "http"), ("{enable: true}", true, "https"),
         ("{cacertfile: c.pem}", true, "https"), ("{verify: verify_peer}", true, "https"),
-        ("{versions: [tlsv1.3]}", true, "https"),
+        ("{versions: [tlsv1.3, tlsv1.2]}", true, "https"),
         ("{verify: verify_none}", true, "http"), ("{enable: null, certfile: c.pem}", true, "https"),
     ])
     func `any key of a client's ssl turns TLS on`(ssl: String, isEnabled: Bool, scheme: String) throws {

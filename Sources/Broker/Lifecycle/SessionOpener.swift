@@ -173,7 +173,8 @@ final class SessionOpener: @unchecked Sendable {
         {
         case .otherUser: send(to: request.shard) { _ in request.client.refuseSession(request.packet) }
         case .staleConnect: send(to: request.shard) { _ in request.client.dropAsStale(request.packet) }
-        case .delayed: scheduler.postpone { [unowned self] in send(to: request.shard, reopen) }
+        // The request waits here, because requests that went back and forth would keep both shards awake.
+        case .delayed: scheduler.postpone { [unowned self] in handOver(session, request) }
         case .discarded: send(to: request.shard, reopen)
         case .resume:
             beginMove(session, request)
