@@ -173,7 +173,7 @@ final class ClusterEntry: Sendable {
                     try restart(in: peer.epoch, isSwitching: isSwitching)
                     identity = phase.identity
                 }
-                switch attempt.take(client.askToJoin(as: identity, via: peer.name)) {
+                switch attempt.take(client.askToJoin(as: identity, via: peer.name), isCore: seeds.contains(seed)) {
                 case .accepted(let cluster):
                     try complete(identity, in: cluster, deadline: deadline)
                     return cluster.notes

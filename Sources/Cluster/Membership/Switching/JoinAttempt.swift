@@ -22,10 +22,11 @@ package struct JoinAttempt: Sendable {
         self.cores = cores
     }
 
-    package mutating func take(_ reply: MembershipReply) -> Outcome {
+    /// - Parameter isCore: false for a node that was only discovered. It may be new, and so says nothing about the cluster.
+    package mutating func take(_ reply: MembershipReply, isCore: Bool) -> Outcome {
         switch reply {
         case .accepted(let cluster): return .accepted(cluster)
-        case .failed(let reason) where reason == .letInElsewhere(name): gone += 1
+        case .failed(let reason) where reason == .letInElsewhere(name): if isCore { gone += 1 }
         case .failed(let reason):
             if case .outcomeUnknown = reason { mayBeIn = true }
             guard mayBeIn else { return .refused(reason) }
