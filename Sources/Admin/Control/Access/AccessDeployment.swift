@@ -14,7 +14,7 @@ package final class AccessDeployment: Sendable {
 
     package let access: AccessControl
     private let node: BrokerNode
-    private let follower: StateFollower
+    let follower: StateFollower
     private let replica: AccessReplica
     private let identity: @Sendable () -> ClusterIdentity?
 

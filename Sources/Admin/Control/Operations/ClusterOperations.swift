@@ -1,5 +1,7 @@
+import Broker
 import Membership
 import Mesh
+import Replication
 
 package enum ClusterOperations {
     package struct JoinRequest: ControlMessage {
@@ -73,8 +75,16 @@ package enum ClusterOperations {
         }
     }
 
+    struct Positions: ControlMessage {
+        /// The settings, access tables and rules of the cluster's commands up to this one are in effect.
+        var inEffect: Int
+        var submittedBatch, confirmedBatch: Int?
+        var filters: [Int]?
+        var links: [LinkPosition]
+    }
+
     static let all: [any AnyControlOperation] = [
-        status, changes, join, leave, forceLeave, check, discovery, setDiscovery, block,
+        status, changes, join, leave, forceLeave, check, discovery, setDiscovery, block, positions,
     ]
 
     package static let status = ControlOperation<Empty, ClusterSummary>.query("cluster.status") { plane, _, _ in
@@ -163,6 +173,19 @@ package enum ClusterOperations {
         try member(plane).setBlocked(
             Dictionary(request.nodes.map { (NodeName($0), request.silent ? MeshBlock.silent : .cut) }) { $1 })
         return Done()
+    }
+
+    /// Tests compare these between nodes, to wait until all have applied everything so far.
+    private static let positions = ControlOperation<Empty, Positions>.query("cluster.positions", .local) {
+        plane, _, _ in
+        let log = plane.node.sessionLog?.client
+        let (sequence, filters) = (try member(plane).store.machine.observedSequence, log?.filterPosition)
+        // Changed secrets make the rules load again, so the rules' queue comes last.
+        for follower in [plane.settings.follower, plane.access.follower, plane.rules.follower] { follower.sync {} }
+        let links = try plane.node.markLinks()
+        return Positions(
+            inEffect: Int(sequence), submittedBatch: log.map { Int($0.nextBatch) - 1 },
+            confirmedBatch: log.map { Int($0.confirmedBatch) }, filters: filters?.map { Int($0) }, links: links)
     }
 
     private static func member(_ plane: ControlPlane) throws(ControlError) -> ClusterNode {

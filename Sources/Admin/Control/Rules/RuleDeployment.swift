@@ -58,7 +58,7 @@ package final class RuleDeployment: Sendable {
     private let installer: RuleInstaller
     private let status: RuleLoadStatus
     private let source: any RuleSource
-    private let follower: StateFollower
+    let follower: StateFollower
     private let options: Options
     private let logger: Logger
     /// The secrets as of the last load; nil before the first.

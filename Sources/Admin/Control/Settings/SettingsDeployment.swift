@@ -45,7 +45,7 @@ package final class SettingsDeployment: Sendable {
     ]
 
     private let node: BrokerNode
-    private let follower: StateFollower
+    let follower: StateFollower
     private let path: String
     /// Reads the configuration file with these settings over it; nil for the settings in the data directory.
     private let load: @Sendable (SharedSettings?) -> BrokerConfiguration.Loaded

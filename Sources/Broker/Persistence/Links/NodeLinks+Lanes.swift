@@ -24,6 +24,7 @@ final class LinkLane: MeshLaneOwner {
     func acknowledged(upTo number: UInt64, by peer: MeshPeer) {
         if lane == .state {
             links()?.routes.acknowledged(upTo: number, by: peer.slot)
+            links()?.acknowledgedState.withLock { $0[peer.slot] = number }
         } else {
             links()?.setAcknowledged(number, by: peer.slot)
         }
@@ -76,6 +77,7 @@ extension NodeLinks {
         let endsOutage = outages[slot] != nil
         if arrivals[slot].incarnation != peer.incarnation { arrivals[slot] = (peer.incarnation, [:]) }
         names.withLock { $0[slot] = name }
+        acknowledgedState.withLock { $0[slot] = 0 }
         router.setReach(endsOutage ? .awaited : .linked, of: slot)
         for shard in shards { shard.execute { $0.nodeUp(peer, endsOutage: endsOutage, isReturning: isReturning) } }
         peers[slot] = Peer(
@@ -139,7 +141,7 @@ extension NodeLinks {
         // By way of the shard that stores the entries before it.
         case .retainedEnd: shards[peer.slot % shards.count].execute { $0.hub.confirmRetained(of: peer, on: $0.shard) }
         case .laggingNodes, .laggedNodeDown: if !witness.receive(bytes, from: peer.slot) { reject(peer) }
-        case nil: break
+        case .mark, nil: break
         }
     }
 

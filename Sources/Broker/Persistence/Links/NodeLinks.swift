@@ -50,6 +50,8 @@ final class NodeLinks: @unchecked Sendable {
     var peers: [Peer?] = Array(repeating: nil, count: 64)
     /// Names of the nodes whose routes are all known here.
     let current = Guarded<Set<String>>([])
+    /// This holds the last batch of the lane `state` that each node has acknowledged, by slot.
+    let acknowledgedState = Guarded<[Int: UInt64]>([:])
     let names = Guarded<[Int: String]>([:])
     /// By shard; what goes to its mailbox.
     var inboxes: [Outbox] = []

@@ -47,6 +47,9 @@ final class RetainedSync: Sendable {
     /// The linked nodes with which both directions are done.
     var syncedPeers: Int { state.withLock { $0.peers.values.count { $0.hasSentAll && $0.hasOurs } } }
 
+    /// Whether the node's end marker has come, even if this node had no room for all entries before it.
+    func hasAnswer(of peer: MeshPeer) -> Bool { state.withLock { $0.peers[peer.slot]?.isAnswering == false } }
+
     var coresLackingOurs: [String] {
         state.withLock { state in
             state.peers.values.filter { $0.identity.role == .core && !$0.hasOurs }.map(\.identity.name.text).sorted()

@@ -201,7 +201,7 @@ package final class MetaStateMachine: StateMachine {
     package var state: MetaState { published.withLock { $0.state } }
 
     /// The last command whose changes the observers have finished with.
-    var observedSequence: UInt64 { observers.withLock { $0.unobserved.first } ?? state.sequence }
+    package var observedSequence: UInt64 { observers.withLock { $0.unobserved.first } ?? state.sequence }
 
     /// Why nothing is applied any more, if so.
     package var failure: String? { published.withLock { $0.failure } }

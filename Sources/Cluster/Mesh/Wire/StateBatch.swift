@@ -21,6 +21,8 @@ package enum StateBatch: UInt8, Sendable {
     case laggingNodes = 13
     /// A node that the receiver was lagging behind has gone down.
     case laggedNodeDown = 14
+    /// The receiver ignores it. Its acknowledgement shows that all earlier batches have arrived.
+    case mark = 15
 
     /// A batch that has nothing but its kind.
     package var signal: OutputBuffer {

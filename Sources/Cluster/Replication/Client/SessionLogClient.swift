@@ -83,8 +83,12 @@ package final class SessionLogClient: @unchecked Sendable {
     var generation: UInt64 { lock.withLock { registration.generation } }
     /// The leader has sent all the sessions that it had for this node.
     var hasAllGrants: Bool { lock.withLock { isGranted } }
-    var nextBatch: UInt64 { lock.withLock { stream.nextNumber } }
-    var confirmedBatch: UInt64 { lock.withLock { stream.confirmed } }
+    package var nextBatch: UInt64 { lock.withLock { stream.nextNumber } }
+    package var confirmedBatch: UInt64 { lock.withLock { stream.confirmed } }
+    /// The node routes by the filters of this leader's term and this version. It is empty while no leader serves.
+    package var filterPosition: [UInt64] {
+        lock.withLock { leader.flatMap { $0.isServing ? [$0.announcement.term, report.filterVersion] : nil } ?? [] }
+    }
     package var unconfirmedBytes: Int { lock.withLock { stream.bytes } }
 
     /// The leader's last announcement; nil while none serves this node, or it is silent.
