@@ -30,6 +30,8 @@ final class ShardContext {
     var random: RandomSource
     /// In this tick a client's queue was sent only in part, so its rate depends on how soon its answers are read.
     var hasThrottledClient = false
+    /// The loop sets this while the tick runs on its own thread, and that sleeps more than it works. [ADR-0020]
+    var hasSpareTime = false
     /// Set when a QoS 1 or 2 message is written for another node. Its publisher takes it, and waits for that round of batches.
     var forwardedRound: UInt64?
 

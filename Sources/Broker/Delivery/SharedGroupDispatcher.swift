@@ -5,6 +5,9 @@ import Topics
 /// Gives each message of a shared subscription to one member: on this shard, another shard, or another node. Confined to
 /// its shard.
 final class SharedGroupDispatcher {
+    /// How many nodes may pass a message on. Their views differ for milliseconds only.
+    private static let maxPasses: UInt8 = 4
+
     private let context: ShardContext
     private let router: Router
     private let delivery: Delivery
@@ -81,6 +84,17 @@ final class SharedGroupDispatcher {
     /// The session log chooses among the persistent members.
     private func publishStored(_ message: MessageView, _ publication: inout Publication, in group: GroupSnapshot) {
         publication.storage.formUnion(queues?.publish(message, group: group.group) ?? [])
+    }
+
+    /// Another node has left the choice of a group's member to this one.
+    /// - Parameter group: nil if this node knows no such group.
+    func receiveFromNode(_ message: MessageView, group: GroupSnapshot?, client: Bytes, hop: GroupHop) {
+        var publication = Publication()
+        if let group, deliverToMember(message, &publication, group: group, client: client, hop: hop) { return }
+        // The last member here has left meanwhile.
+        guard hop.passes < Self.maxPasses, let group else { return drops.dropped(message, reason: .noSubscribers) }
+        context.counters.messagesRedispatched.add(1)
+        deliverToGroup(message, &publication, group: group, client: client, passes: hop.passes + 1)
     }
 
     /// Delivers another node's message to a member on this node.

@@ -1,12 +1,3 @@
-/// Commits a shard's writes at the end of a tick, and holds back the output that acknowledges them.
-protocol TickCommitting: OutputHolder {
-    /// Releases the output whose writes are committed, and updates ``Congestion``.
-    func releaseOutput()
-    /// Commits this tick's writes.
-    func commitTick()
-    var hasUncommittedWrites: Bool { get }
-}
-
 /// Makes output, tasks and other shards' writes follow the shard's writes.
 protocol CommitOrdering: AnyObject {
     /// Holds the writer's output until the session's changes are committed.

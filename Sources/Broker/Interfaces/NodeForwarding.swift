@@ -29,21 +29,6 @@ protocol NodeForwarding: AnyObject {
     func hold(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool
     func forward(retained message: MessageView, _ stamp: RetainedStamp)
     func forward(deletionOf topic: Bytes, _ stamp: RetainedStamp)
-
-    /// The last addition to this node's routes that all other nodes have. The shard is woken when it rises next.
-    func confirmedAddition() -> UInt64
-    /// The last ``ShardContext/forwardedRound`` that publishers no longer wait for. The shard is woken when it can rise.
-    func confirmedRound() -> UInt64
-
-    /// Handles a batch from another node.
-    func receiveBatch(_ bytes: Bytes, lane: MeshLane, from slot: Int)
-    /// The shard has emptied its mailbox, so nodes that were paused may resume.
-    func mailboxDrained()
-    /// Posts this tick's batches.
-    func postBatches()
-    var hasUnpostedBatches: Bool { get }
     /// Clears the ``Congestion`` of links that have caught up.
     func updateCongestion()
-    /// Call it twice a second.
-    func timerTick()
 }

@@ -81,7 +81,7 @@ final class ShardLoop: @unchecked Sendable {
     private func tick() -> Int32? {
         shard.beginTick()
         spareTime.endSleep(now: shard.rules.context.uptimeNanoseconds)
-        shard.hasSpareTime = spareTime.isLeft
+        shard.context.hasSpareTime = spareTime.isLeft
         // Batches first: they were sent before anything that their senders' clients sent afterwards.
         if wakePending.exchange(false, ordering: .sequentiallyConsistent) || shard.context.now >= nextTimer {
             shard.drainMailbox()
@@ -96,7 +96,7 @@ final class ShardLoop: @unchecked Sendable {
         }
         shard.endTick()
         if exchange(&shard.context.hasThrottledClient, with: false) { sockets.noteThrottledClient() }
-        shard.hasSpareTime = false
+        shard.context.hasSpareTime = false
         spareTime.endWork(now: MonotonicClock.nanoseconds)
         guard !stopping.load(ordering: .acquiring) else {
             sleepsUntil = nil

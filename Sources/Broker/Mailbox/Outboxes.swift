@@ -30,10 +30,8 @@ final class Outboxes {
         if shard == context.index { task() } else { outbox(for: shard).append(ShardTask(task)) }
     }
 
-    /// - Parameters:
-    ///   - hasSpareTime: whether this thread may run a sleeping shard's tick instead of waking it.
-    ///   - output: this shard's own pending writes, which an inline tick would delay.
-    func post(hasSpareTime: Bool, output: OutputQueue) {
+    /// - Parameter output: this shard's own pending writes, which an inline tick would delay.
+    func post(output: OutputQueue) {
         var asleep: UInt64 = 0
         while used != 0 {
             let shard = used.trailingZeroBitCount
@@ -50,7 +48,7 @@ final class Outboxes {
             asleep &= asleep &- 1
             // Only the last tick runs inline, while the other shards work.
             let mayRunInline =
-                asleep == 0 && hasSpareTime && output.dirtyCount < Self.inlineTickLimits.connections
+                asleep == 0 && context.hasSpareTime && output.dirtyCount < Self.inlineTickLimits.connections
                 && mailbox.backlog.load(ordering: .relaxed) < Self.inlineTickLimits.bytes
             if !mayRunInline || !mailbox.runTickInline() { mailbox.wake() }
         }

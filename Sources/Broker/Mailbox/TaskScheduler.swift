@@ -2,7 +2,7 @@
 ///
 /// `@unchecked Sendable`: `postponed` is confined to the shard, and the rest is thread-safe.
 final class TaskScheduler: @unchecked Sendable {
-    private let mailbox: Mailbox
+    let mailbox: Mailbox
     private let wakeTimer: WakeTimer
     private var postponed: [() -> Void] = []
 

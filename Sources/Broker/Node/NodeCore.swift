@@ -47,6 +47,8 @@ final class NodeCore: @unchecked Sendable {
         persistence = PersistentNode(services, options: options, rows: queues.shared, alarms: alarms)
     }
 
+    deinit { links?.end() }
+
     /// Exchanges routes, messages and retained topics with the nodes that the mesh reaches. Before ``makeShards(_:)``.
     /// - Parameters:
     ///   - highWaterMark: bytes towards one node at which publishers are paused.
@@ -70,21 +72,13 @@ final class NodeCore: @unchecked Sendable {
         var shards: [Shard] = []
         for index in mailboxes.indices {
             let context = services.makeContext(index: index, of: mailboxes.count, settings: options.mqtt)
-            let side = persistence.service.map {
-                PersistentShard(context: context, node: persistence, client: $0.client)
-            }
-            let forwarding = links.map { ShardLinks(hub: $0, context: context) }
-            let shard = try Shard(
-                context: context, node: services, options: options, mailboxes: mailboxes,
-                persistence: side?.makeRoles(),
-                forwarding: forwarding)
-            side?.logs.shard = shard
-            forwarding?.shard = shard
-            shards.append(shard)
-            if let side { persistentShards.append(side) }
-            if let forwarding { linkedShards.append(forwarding) }
+            shards.append(
+                try Shard(
+                    context: context, node: services, options: options, mailboxes: mailboxes, store: persistence,
+                    links: links))
         }
         Shard.connect(shards)
+        (persistentShards, linkedShards) = (shards.compactMap(\.persistence), shards.compactMap(\.forwarding))
         return shards
     }
 

@@ -68,7 +68,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     /// Opens the node's own WAL, if there is one, and restores the retained messages. Before the shards' threads start.
     func open(_ shards: [PersistentShard], storage: StorageOptions?) throws(StorageError) {
-        (self.shards, mailboxes) = (shards, shards.map(\.logs.shard.mailbox))
+        (self.shards, mailboxes) = (shards, shards.map(\.scheduler.mailbox))
         guard let storage else { return }
         var settings = StoreOptions(directory: storage.directory)
         settings.log.durability = storage.durability
@@ -80,17 +80,11 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         self.report(report.findings)
         let unrouted = UnroutedQueue(store)
         self.unrouted = unrouted
-        if let first = shards.first {
-            first.unroutedRouter = UnroutedRouter(
-                unrouted, logs: first.logs, gate: first.gate, committer: first.committer)
-        }
-        for (shard, mailbox) in zip(shards, mailboxes) {
-            shard.logs.local = LocalWrites(store: store, context: shard.logs.context) { mailbox.wake() }
-        }
+        for shard in shards { shard.open(store, unrouted: unrouted) }
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
-        for end in try ConnectionJournal.recover(from: store, for: shards.map(\.presence.journal), now: now) {
+        for end in try ConnectionJournal.recover(from: store, for: shards.map(\.roles.presence.journal), now: now) {
             presence.append(end, epoch: nil, owner: nil, shard: 0)
         }
         if isReplicant, let syncedAt = try RetainedTables.lastSync(in: store) {
@@ -193,7 +187,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         // They could follow the cluster's later events.
         for clientID in presence.clientIDs { _ = presence.take(of: clientID, includesOpen: false) }
         // The node's own log would give them empty sessions.
-        for shard in shards { shard.logs.shard.refuseWaitingConnects() }
+        for shard in shards { shard.refuseWaitingConnects() }
     }
 
     func mergeRetained(_ change: Bytes) {
@@ -254,6 +248,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     func reportDamagedRaftLog(_ reason: String) { storageAlarms.sessions.tell(damagedRaftLog: reason) }
 
     private func countLost(_ messages: Int) {
-        if messages > 0 { shards.first?.logs.shard.execute { $0.counters.storageLost.add(messages) } }
+        guard messages > 0, let first = shards.first else { return }
+        first.scheduler.execute { [unowned first] in first.roles.logs.context.counters.storageLost.add(messages) }
     }
 }

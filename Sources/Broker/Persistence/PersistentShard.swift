@@ -1,108 +1,114 @@
-import Buffers
 import Replication
+import Storage
 
-/// Builds the components that implement one shard's ``PersistenceRoles``, and passes the loop's events to them.
+/// Passes the events of a shard's loop to its ``PersistenceRoles``, and owns the components that only such events drive. It is
+/// built last, and no other component of the shard calls it.
 ///
 /// `@unchecked Sendable`: confined to its shard. Other shards only name it in tasks that run on this one.
-final class PersistentShard: PersistenceLifecycle, @unchecked Sendable {
-    let logs: ShardLogs
-    let committer: TickCommitter
-    let gate: StorageGate
-    let sender: SessionSender
-    let requests: SessionRequests
-    let relay: QueueRelay
-    let presence: PresenceOrder
-    let holder: SessionHolder
-    let drain: QueueDrain
-    let queuedEvents: QueuedEventReporter
-    let sharedBacklogs: SharedBacklogMover
-    let largeMessages = LargeMessages()
-    /// Nil with `durability: none`, and on all shards but the first.
-    var unroutedRouter: UnroutedRouter?
+final class PersistentShard: @unchecked Sendable {
+    let roles: PersistenceRoles
+    let dispatcher: EventDispatcher
+    let scheduler: TaskScheduler
 
+    private let logs: ShardLogs
+    private let ruleEvents: RuleEvents
+    private let routes: RouteResolver
+    private let connections: ConnectionTable
+    private let connects: ConnectHandler
+    private let drain: QueueDrain
+    private let queuedEvents: QueuedEventReporter
+    private let sharedBacklogs: SharedBacklogMover
     private let leaderLoss: LeaderLoss
+    /// Nil with `durability: none`, and on all shards but the first.
+    private var unroutedRouter: UnroutedRouter?
     /// As of the last tick: whether a leader served the node, and whether it had peers.
     private var service: SessionLogState = []
 
-    init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
-        logs = ShardLogs(context: context, node: node, client: client)
-        committer = TickCommitter(logs)
-        gate = StorageGate(logs)
-        sender = SessionSender(logs)
-        presence = PresenceOrder(logs)
-        requests = SessionRequests(logs, presence: presence)
-        relay = QueueRelay(logs)
-        holder = SessionHolder(logs, requests: requests, sender: sender, relay: relay, presence: presence)
-        drain = QueueDrain(logs)
-        queuedEvents = QueuedEventReporter(logs, holder: holder)
-        sharedBacklogs = SharedBacklogMover(logs, holder: holder, committer: committer)
-        leaderLoss = LeaderLoss(logs, holder: holder)
-        presence.side = self
+    init(
+        _ roles: PersistenceRoles, sharedBacklogs: SharedBacklogMover, rules: RuleStage, routes: RouteResolver,
+        admission: PublishAdmission, pipeline: PublishPipeline, delivery: Delivery, groups: SharedGroupDispatcher,
+        drops: DropReporter, sessions: SessionTable, connections: ConnectionTable, connects: ConnectHandler,
+        scheduler: TaskScheduler
+    ) {
+        (self.roles, logs, self.sharedBacklogs, ruleEvents) = (roles, roles.logs, sharedBacklogs, rules.events)
+        (self.routes, self.connections, self.connects, self.scheduler) = (routes, connections, connects, scheduler)
+        drain = QueueDrain(
+            logs, events: ruleEvents, admission: admission, groups: groups, drops: drops, scheduler: scheduler)
+        queuedEvents = QueuedEventReporter(
+            logs, holder: roles.holder, sessions: sessions, rules: rules, admission: admission, pipeline: pipeline)
+        leaderLoss = LeaderLoss(
+            holder: roles.holder, sessions: sessions, connections: connections, context: logs.context)
+        dispatcher = EventDispatcher(
+            roles, drain: drain, queuedEvents: queuedEvents, sharedBacklogs: sharedBacklogs, ruleEvents: ruleEvents,
+            delivery: delivery, groups: groups, drops: drops)
     }
 
-    /// Call it once, for the shard's initialiser.
-    func makeRoles() -> PersistenceRoles {
-        PersistenceRoles(
-            lifecycle: self, committer: committer, commits: committer, status: gate, grants: requests, records: holder,
-            ownership: holder, presence: presence, queues: logs, sender: sender, sharedBacklogs: sharedBacklogs,
-            acknowledgements: sender,
-            inboundFlows: InboundFlowRecorder(logs, committer: committer), retained: RetainedRecorder(logs),
-            delayed: DelayedRecorder(logs, committer: committer), rows: RowRecorder(logs, committer: committer))
+    /// Gives the shard the node's own WAL. Call it before the shard runs.
+    func open(_ store: DurableStore, unrouted: UnroutedQueue) {
+        logs.local = LocalWrites(store: store, context: logs.context) { [mailbox = scheduler.mailbox] in mailbox.wake()
+        }
+        guard logs.context.index == 0 else { return }
+        unroutedRouter = UnroutedRouter(unrouted, roles: roles, routes: routes, scheduler: scheduler)
     }
 
-    func receive(events: Bytes) { EventDispatcher.run(events, on: self) }
+    /// See ``ConnectHandler/refuseWaiting(among:)``. Callable from any thread.
+    func refuseWaitingConnects() {
+        scheduler.execute { [unowned self] in connects.refuseWaiting(among: connections.all) }
+    }
 
     func finishTick() {
-        committer.finishTick()
+        roles.committer.finishTick()
         let state = logs.state
-        gate.updateCongestion(state)
-        logs.node.noteDropListeners(logs.shard.rules.events.wantsDeliveryDropped)
-        logs.writer.reportsQueued = logs.shard.rules.events.wantsQueued && !state.contains(.lacksQueuedEvents)
-        if unroutedRouter != nil, gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
-        committer.arrangeWake(state)
+        roles.gate.updateCongestion(state)
+        logs.node.noteDropListeners(ruleEvents.wantsDeliveryDropped)
+        logs.writer.reportsQueued = ruleEvents.wantsQueued && !state.contains(.lacksQueuedEvents)
+        if unroutedRouter != nil, roles.gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
+        roles.committer.arrangeWake(state)
         if exchange(&service, with: state.service) != service, service.contains(.served) {
-            logs.shard.scheduler.resume { [unowned self] in catchUp() }
+            scheduler.resume { [unowned self] in catchUp() }
         }
     }
 
     /// Tells the log what has happened without it.
     private func catchUp() {
-        holder.registerSessions()
-        presence.resume()
+        roles.holder.registerSessions()
+        roles.presence.resume()
     }
 
     func timerTick() {
         unroutedRouter?.timerTick()
-        holder.unverified.runIfVerified()
+        roles.holder.unverified.runIfVerified()
         catchUp()
         leaderLoss.timerTick(logs.state, isUnfit: logs.node.isUnfit)
         drain.timerTick()
         queuedEvents.timerTick()
-        relay.timerTick()
+        roles.relay.timerTick()
         sharedBacklogs.timerTick()
-        largeMessages.sweep()
-        if logs.state.contains(.unavailable) { committer.abandonQueuedBroadcasts() }
+        dispatcher.largeMessages.sweep()
+        if logs.state.contains(.unavailable) { roles.committer.abandonQueuedBroadcasts() }
         if let broadcasts = logs.writer.client.broadcasts { logs.writer.broadcasts.adopt(broadcasts) }
         logs.node.setMemoryLimit(logs.context.settings.totalQueueBytes)
     }
 
+    /// Call it at the start of a tick that follows a stall, since the shard's view of the session log may be stale.
     func resumeAfterStall() {
         logs.writer.client.checkTimeouts()
-        gate.updateCongestion(logs.state)
+        roles.gate.updateCongestion(logs.state)
     }
 
+    /// The node is stopping, so the queued broadcasts cannot wait for their turn.
     func flushQueuedBroadcasts() { logs.writer.releaseBroadcasts() }
 
     /// Sessions and waiting tasks retain the shard's components, which retain these.
     func close() {
         logs.local.take()?.close()
         unroutedRouter = nil
-        committer.removeAll()
-        requests.removeAll()
-        holder.removeAll()
-        presence.removeAll()
+        roles.committer.removeAll()
+        roles.requests.removeAll()
+        roles.holder.removeAll()
+        roles.presence.removeAll()
         drain.removeAll()
-        relay.removeAll()
+        roles.relay.removeAll()
         sharedBacklogs.removeAll()
     }
 }

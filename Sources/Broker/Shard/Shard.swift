@@ -42,18 +42,18 @@ final class Shard: @unchecked Sendable {
     let handlers: PacketHandlers
 
     // A node without storage has none of these roles.
-    let persistence: (any PersistenceLifecycle)?
+    let persistence: PersistentShard?
     let commits: (any CommitOrdering)?
     let storage: (any StorageStatus)?
     let rowStore: (any RowStore)?
     let retainedRecorder: (any RetainedRecording)?
     let delayedRecorder: (any DelayedRecording)?
 
-    /// Set by the loop: this tick runs on the loop's own thread, which sleeps more than it works. [ADR-0020]
-    var hasSpareTime = false
+    /// A node without a mesh has neither this nor `receiver`.
+    let forwarding: ShardLinks?
 
-    private let committer: (any TickCommitting)?
-    private let forwarding: (any NodeForwarding)?
+    private let receiver: LinkReceiver?
+    private let committer: TickCommitter?
     private let output: OutputQueue
     let authorizer: Authorizer
     private let acknowledgementTimers: AcknowledgementTimers
@@ -64,29 +64,37 @@ final class Shard: @unchecked Sendable {
     /// - Parameter mailboxes: of all shards, by index.
     init(
         context: ShardContext, node: NodeServices, options: NodeOptions, mailboxes: [Mailbox],
-        persistence: PersistenceRoles?, forwarding: (any NodeForwarding)?
+        store: PersistentNode, links: NodeLinks?
     ) throws(RewriteError) {
         runtime = node.runtime
         let (router, registry, access) = (node.router, node.registry, node.access)
         self.context = context
         topicMetrics = node.topicMetrics
         context.countedTopics = topicMetrics.table
-        self.persistence = persistence?.lifecycle
-        committer = persistence?.committer
-        commits = persistence?.commits
-        storage = persistence?.status
-        rowStore = persistence?.rows
-        retainedRecorder = persistence?.retained
-        delayedRecorder = persistence?.delayed
-        self.forwarding = forwarding
         mailbox = mailboxes[context.index]
-        scheduler = TaskScheduler(mailbox: mailbox, wakeTimer: node.wakeTimer)
-        outboxes = Outboxes(mailboxes: mailboxes, context: context)
-        output = OutputQueue(holder: committer)
-        rules = RuleStage(
+        let scheduler = TaskScheduler(mailbox: mailbox, wakeTimer: node.wakeTimer)
+        let outboxes = Outboxes(mailboxes: mailboxes, context: context)
+        let logs = store.service.map { ShardLogs(context: context, node: store, client: $0.client) }
+        rowStore = logs.map(RowRecorder.init)
+        let rules = RuleStage(
             context: EvaluationContext(node: node.name, store: node.ruleStore, environment: options.ruleEnvironment),
             ignoresSystemTopics: options.ignoresSystemTopics, rowStore: rowStore, shard: context)
         rules.authorizes = access?.authorizes ?? false
+        let drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
+        (self.scheduler, self.outboxes, self.rules, self.drops) = (scheduler, outboxes, rules, drops)
+
+        let roles = logs.map {
+            PersistenceRoles($0, rules: rules, drops: drops, scheduler: scheduler, outboxes: outboxes)
+        }
+        committer = roles?.committer
+        commits = committer
+        storage = roles?.gate
+        retainedRecorder = logs.map(RetainedRecorder.init)
+        delayedRecorder = roles.map { DelayedRecorder($0.logs, committer: $0.committer, rules: rules) }
+        forwarding = links.map {
+            ShardLinks(hub: $0, events: rules.events, drops: drops, scheduler: scheduler, context: context)
+        }
+        output = OutputQueue(holder: committer)
 
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, recorder: retainedRecorder, forwarding: forwarding,
@@ -96,18 +104,17 @@ final class Shard: @unchecked Sendable {
             context: context)
         rules.republisher.topics = topics
         let streams = StreamAccess(service: { node.streams.withLock { $0 } }, mount: topics.resolve(filter:publisher:))
-        drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
             rules: rules.events, drops: drops, moves: moves,
             retained: RetainedLookup(store: node.retained, access: access, storage: storage, context: context),
             streams: StreamSender(
-                source: streams, scheduler: scheduler, records: persistence?.records, context: context),
-            sender: persistence?.sender, ownership: persistence?.ownership,
+                source: streams, scheduler: scheduler, records: roles?.holder, context: context),
+            sender: roles?.sender, ownership: roles?.holder,
             context: context)
         groups = SharedGroupDispatcher(
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
-            queues: persistence?.queues, forwarding: forwarding, context: context)
+            queues: logs, forwarding: forwarding, context: context)
 
         routes = RouteResolver(router: router, rules: rules.sets, retained: node.retained, context: context)
         payloads = PayloadStage(
@@ -118,7 +125,7 @@ final class Shard: @unchecked Sendable {
             context: context)
         pipeline = PublishPipeline(
             routes: routes, payloads: payloads, rules: rules, admission: admission, topics: topics, retained: retained,
-            delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, queues: persistence?.queues,
+            delivery: delivery, groups: groups, moves: moves, outboxes: outboxes, queues: logs,
             forwarding: forwarding, context: context)
         clientTopics = ClientTopicOrder(routes: routes, pipeline: pipeline, scheduler: scheduler, context: context)
         delayed = DelayedPublisher(
@@ -129,18 +136,19 @@ final class Shard: @unchecked Sendable {
         wills = WillPublisher(
             access: access, denials: node.denials, registry: registry, topics: topics, pipeline: pipeline,
             retained: retained,
-            admission: admission, scheduler: scheduler, records: persistence?.records,
-            ownership: persistence?.ownership, commits: commits, context: context)
+            admission: admission, scheduler: scheduler, records: roles?.holder,
+            ownership: roles?.holder, commits: commits, context: context)
+        let sharedBacklogs = roles.map { [groups] in SharedBacklogMover($0, groups: groups, drops: drops) }
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
-            offlineMembers: OfflineMembers(router: router, backlogs: persistence?.sharedBacklogs, context: context),
-            streams: delivery.streams, records: persistence?.records, ownership: persistence?.ownership,
+            offlineMembers: OfflineMembers(router: router, backlogs: sharedBacklogs, context: context),
+            streams: delivery.streams, records: roles?.holder, ownership: roles?.holder,
             storage: storage, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
         resumes = ResumeReview(access: access, review: review, scheduler: scheduler, context: context)
         opener = SessionOpener(
             registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
-            outboxes: outboxes, scheduler: scheduler, grants: persistence?.grants, ownership: persistence?.ownership,
+            outboxes: outboxes, scheduler: scheduler, grants: roles?.requests, ownership: roles?.holder,
             context: context)
 
         let connections = ConnectionTable(context: context)
@@ -148,22 +156,22 @@ final class Shard: @unchecked Sendable {
         let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
         let systemEvents = ClientSystemEvents(router: router, rules: rules, order: clientTopics, context: context)
         let presence = PresenceReporter(
-            ruleEvents: ruleEvents, systemEvents: systemEvents, order: persistence?.presence, context: context)
+            ruleEvents: ruleEvents, systemEvents: systemEvents, order: roles?.presence, context: context)
         authorizer = Authorizer(
             access: access, denials: node.denials, rules: rules, events: ruleEvents, scheduler: scheduler,
-            records: persistence?.records,
+            records: roles?.holder,
             context: context)
         let subscriptions = SubscriptionHandler(
             router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,
             streams: StreamResolver(source: streams), authorizer: authorizer, review: review, ruleEvents: ruleEvents,
             systemEvents: systemEvents,
-            scheduler: scheduler, records: persistence?.records, commits: commits, context: context)
+            scheduler: scheduler, records: roles?.holder, commits: commits, context: context)
         let refusals = LoginRefusals(log: node.refusals, denials: node.denials, access: access, context: context)
         let clientAdmission = Admission(
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, retained: retained,
             review: review, resumes: resumes,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
-            presence: presence, records: persistence?.records, commits: commits, context: context)
+            presence: presence, records: roles?.holder, commits: commits, context: context)
         let authenticator = Authenticator(
             access: access, registry: registry, admission: clientAdmission, authorizer: authorizer, review: review,
             events: ruleEvents, scheduler: scheduler, storage: storage, context: context)
@@ -180,15 +188,37 @@ final class Shard: @unchecked Sendable {
             publishes: PublishHandler(
                 routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
                 retained: retained, rules: rules, authorizer: authorizer, flow: flow,
-                inboundFlows: persistence?.inboundFlows,
+                inboundFlows: roles?.inboundFlows,
                 commits: commits, storage: storage, context: context),
             acknowledgements: AcknowledgementHandler(
-                delivery: delivery, rules: rules.events, recorder: persistence?.acknowledgements,
-                inboundFlows: persistence?.inboundFlows, commits: commits, context: context),
+                delivery: delivery, rules: rules.events, recorder: roles?.sender,
+                inboundFlows: roles?.inboundFlows, commits: commits, context: context),
             subscriptions: subscriptions, connections: connections, flow: flow, delivery: delivery,
             scheduler: scheduler)
         acknowledgementTimers = AcknowledgementTimers(
-            connections: connections, delivery: delivery, inboundFlows: persistence?.inboundFlows, context: context)
+            connections: connections, delivery: delivery, inboundFlows: roles?.inboundFlows, context: context)
+
+        roles?.connect(delivery: delivery, sessions: sessions, opener: opener, reporter: presence)
+        if let roles, let sharedBacklogs {
+            persistence = PersistentShard(
+                roles, sharedBacklogs: sharedBacklogs, rules: rules, routes: routes, admission: admission,
+                pipeline: pipeline, delivery: delivery, groups: groups, drops: drops, sessions: sessions,
+                connections: connections, connects: handlers.connects, scheduler: scheduler)
+        } else {
+            persistence = nil
+        }
+        if let links {
+            let outages = OutageReceiver(
+                hub: links, events: rules.events, routes: routes, delivery: delivery, groups: groups, drops: drops,
+                sessions: sessions, outboxes: outboxes, context: context)
+            receiver = LinkReceiver(
+                hub: links, outages: outages, events: rules.events, routes: routes, pipeline: pipeline, groups: groups,
+                clientTopics: clientTopics, retained: retained, recorder: retainedRecorder, commits: commits,
+                context: context)
+        } else {
+            receiver = nil
+        }
+        if let receiver { forwarding?.connect(receiver: receiver, groups: groups, sessions: sessions) }
         readClock()
     }
 
@@ -289,8 +319,8 @@ final class Shard: @unchecked Sendable {
                 referenced += message.byteCount
                 groups.receive(message, for: member)
             case .task(let task): task.run()
-            case .events(let events): persistence?.receive(events: events)
-            case .batch(let bytes, let lane, let slot): forwarding?.receiveBatch(bytes, lane: lane, from: slot)
+            case .events(let events): persistence?.dispatcher.run(events)
+            case .batch(let bytes, let lane, let slot): receiver?.receive(bytes, lane: lane, from: slot)
             }
         }
         return referenced
@@ -345,7 +375,7 @@ final class Shard: @unchecked Sendable {
                 committer.commitTick()
             }
             // The batches precede the acknowledgements, so that an acknowledged client can rely on the other shards.
-            outboxes.post(hasSpareTime: hasSpareTime, output: output)
+            outboxes.post(output: output)
             forwarding?.postBatches()
             if output.awaitsNodes, let forwarding { output.releaseForwarded(through: forwarding.confirmedRound()) }
             output.flush()

@@ -41,12 +41,12 @@ final class ExclusiveLinks: MeshLaneOwner, ExclusivePeers, @unchecked Sendable {
     }
 
     /// Tells a node what clients here hold, as fast as its link takes it.
-    private func announce(to slot: Int) { hub.shards.first?.shard.execute { [self] in announce(to: slot, on: $0) } }
+    private func announce(to slot: Int) { hub.shards.first?.execute { [self] in announce(to: slot, on: $0.scheduler) } }
 
-    private func announce(to slot: Int, on shard: Shard) {
+    private func announce(to slot: Int, on scheduler: TaskScheduler) {
         while table.announce(to: slot) {
             if mesh.backlog(of: slot) > hub.highWaterMark {
-                return shard.scheduler.postpone { [self] in announce(to: slot, on: shard) }
+                return scheduler.postpone { [self] in announce(to: slot, on: scheduler) }
             }
         }
     }
@@ -58,16 +58,16 @@ final class ExclusiveLinks: MeshLaneOwner, ExclusivePeers, @unchecked Sendable {
     /// The connection ends too, since nothing else tells a client that it has to subscribe again.
     func end(_ hold: ExclusiveHold, for holder: ByteString) {
         guard let (session, owner) = services.registry.find(hold.client.text) else { return }
-        hub.shards[owner].shard.execute { [self] shard in
+        hub.shards[owner].execute { [self] links in
             // It is changing shards, or ending.
-            guard shard.sessions.isSettled(session) else {
-                return shard.scheduler.postpone { self.end(hold, for: holder) }
+            guard links.sessions.isSettled(session) else {
+                return links.scheduler.postpone { self.end(hold, for: holder) }
             }
             let filter = ExclusiveFilter.text(hold.filter.text)
             // It may have claimed the filter again meanwhile.
             guard let subscription = session.subscriptions[ByteString(filter)], !table.has(subscription) else { return }
-            shard.sessions.end(subscription, of: session)
-            shard.context.lines.warning(
+            links.sessions.end(subscription, of: session)
+            services.lines.warning(
                 "An exclusive subscription was removed: a client on another node subscribed first.",
                 metadata: [
                     "client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(filter.escaped)",

@@ -44,6 +44,12 @@ struct LinkMessage {
     /// A copy with its publisher.
     func makeMessage() -> Message { Message.make(copying: view, publisher: makePublisher()) }
 
+    /// Gives the message to a member of the shared group that it names.
+    func deliver(_ view: MessageView, toGroupOf route: Route, by groups: SharedGroupDispatcher) {
+        let snapshot = route.groups.first { $0.group.name.withUnsafeBytes { compareBytes($0, group) == 0 } }
+        groups.receiveFromNode(view, group: snapshot, client: clientID, hop: GroupHop(encoded: passes))
+    }
+
     func makePublisher() -> Publisher? { Publisher(encodedID: clientID, username: username) }
 
     // MARK: Writing

@@ -1,23 +1,50 @@
 import Buffers
+import Mesh
 
 /// Delivers the batches that other nodes send to one shard. Confined to that shard.
-struct LinkReceiver {
-    /// How many nodes may pass a shared group's message on. Their views differ for milliseconds only.
-    private static let maxPasses: UInt8 = 4
+final class LinkReceiver {
+    let outages: OutageReceiver
 
-    let shard: Shard
-    let hub: NodeLinks
+    private let hub: NodeLinks
+    private let events: RuleEvents
+    private let routes: RouteResolver
+    private let pipeline: PublishPipeline
+    private let groups: SharedGroupDispatcher
+    private let clientTopics: ClientTopicOrder
+    private let retained: RetainedPublisher
+    private let recorder: (any RetainedRecording)?
+    private let commits: (any CommitOrdering)?
+    private let context: ShardContext
+
+    init(
+        hub: NodeLinks, outages: OutageReceiver, events: RuleEvents, routes: RouteResolver, pipeline: PublishPipeline,
+        groups: SharedGroupDispatcher, clientTopics: ClientTopicOrder, retained: RetainedPublisher,
+        recorder: (any RetainedRecording)?, commits: (any CommitOrdering)?, context: ShardContext
+    ) {
+        (self.hub, self.outages, self.events, self.routes) = (hub, outages, events, routes)
+        (self.pipeline, self.groups, self.clientTopics, self.retained) = (pipeline, groups, clientTopics, retained)
+        (self.recorder, self.commits, self.context) = (recorder, commits, context)
+    }
+
+    func receive(_ batch: Bytes, lane: MeshLane, from slot: Int) {
+        guard lane != .state else { return receiveRetained(batch) }
+        switch MessageBatch(of: batch) {
+        case let kind? where kind == .resent || kind == .missed: outages.receive(batch, kind: kind, from: slot)
+        case let kind?: receiveMessages(batch, kind: kind, from: slot)
+        case nil: break
+        }
+    }
 
     /// Only the length of the batch has been checked.
-    func receiveMessages(_ bytes: Bytes, kind: MessageBatch, from slot: Int) {
-        let lead = MessageBatch.lead(of: bytes, wall: shard.context.wall)
+    private func receiveMessages(_ bytes: Bytes, kind: MessageBatch, from slot: Int) {
+        let lead = MessageBatch.lead(of: bytes, wall: context.wall)
         var messages = LinkMessage.Reader(kind.body(of: bytes), lead: lead)
         var (count, isDeliverable) = (0, true)
         while isDeliverable, messages.next() {
             count += 1
             isDeliverable = receive(&messages, &count)
         }
-        shard.counters.forwardedIn.add(count)
+        context.counters.forwardedIn.add(count)
         // The messages before the damage have been delivered.
         if messages.isDamaged || !isDeliverable { hub.reject(slot) }
     }
@@ -29,17 +56,16 @@ struct LinkReceiver {
     private func receive(_ messages: inout LinkMessage.Reader, _ count: inout Int) -> Bool {
         let message = messages.message
         let hash = topicHash(message.topic)
-        let cached = shard.routes.cached(message.topic, hash: hash)
+        let cached = routes.cached(message.topic, hash: hash)
         // A cached topic was validated when it was first seen.
         guard cached != nil || message.hasDeliverableTopic, message.hasDeliverableProperties else { return false }
-        let pipeline = shard.pipeline
-        let publisher = shard.rules.events.needsPublisher ? message.makePublisher() : nil
+        let publisher = events.needsPublisher ? message.makePublisher() : nil
         var view = message.view
         view.publisher = publisher
         withExtendedLifetime(publisher) {
-            (cached ?? shard.routes.read(view.topic, hash: hash))._withUnsafeGuaranteedRef { route in
-                guard message.group.count == 0 else { return deliverToGroup(view, of: message, route: route) }
-                if shard.clientTopics.takes(view) { return }
+            (cached ?? routes.read(view.topic, hash: hash))._withUnsafeGuaranteedRef { route in
+                guard message.group.count == 0 else { return message.deliver(view, toGroupOf: route, by: groups) }
+                if clientTopics.takes(view) { return }
                 pipeline.receiveFromNode(view, route: route)
                 while messages.nextOfSameTopic() {
                     count += 1
@@ -51,49 +77,44 @@ struct LinkReceiver {
         return true
     }
 
-    /// Another node has left the choice of a group's member to this one.
-    func deliverToGroup(_ view: MessageView, of message: LinkMessage, route: Route) {
-        var publication = Publication()
-        let hop = GroupHop(encoded: message.passes)
-        let group = route.groups.first { $0.group.name.withUnsafeBytes { compareBytes($0, message.group) == 0 } }
-        if let group, shard.groups.deliverToMember(view, &publication, group: group, client: message.clientID, hop: hop)
-        {
-            return
+    /// Tells a node that its retained messages are stored here, once the entries that it has sent are committed.
+    func confirmRetained(of peer: MeshPeer) {
+        // Refused entries are requested again, and another marker follows them.
+        let hasAll = !hub.node.missesRetained.load(ordering: .relaxed)
+        hub.retainedSync.receivedEnd(from: peer, hasAll: hasAll)
+        guard hasAll else { return }
+        let confirm: (Bool) -> Void = { [mesh = hub.mesh] isStored in
+            guard isStored else { return }
+            _ = mesh.post(StateBatch.retainedStored.signal, to: peer.slot, lane: .state, association: peer.association)
         }
-        // The last member here has left meanwhile.
-        guard hop.passes < Self.maxPasses, let group else {
-            return shard.drops.dropped(view, reason: .noSubscribers)
-        }
-        shard.counters.messagesRedispatched.add(1)
-        shard.groups.deliverToGroup(
-            view, &publication, group: group, client: message.clientID, passes: hop.passes + 1)
+        if let commits { commits.whenCommitted(confirm) } else { confirm(true) }
     }
 
-    func receiveRetained(_ bytes: Bytes) {
-        let (wall, store) = (shard.context.wall, hub.services.retained)
+    private func receiveRetained(_ bytes: Bytes) {
+        let (wall, store) = (context.wall, hub.services.retained)
         var batch = RetainedBatch(bytes, wall: wall)
         while let record = batch.next() {
             switch record {
             case .set(let received, let stamp):
-                let isWanted = shard.context.settings.retainerEnabled || BirthRecord.isRecord(received.topic)
+                let isWanted = context.settings.retainerEnabled || BirthRecord.isRecord(received.topic)
                 guard isWanted, received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
                 let outcome = store.store(message, stamp: stamp, wall: wall) { stamp in
-                    shard.retainedRecorder?.save(retained: message, stamp: stamp).contains(.refused) != true
+                    recorder?.save(retained: message, stamp: stamp).contains(.refused) != true
                 } discard: {
-                    _ = shard.retainedRecorder?.deleteRetained(received.topic, stamp: nil, existed: true)
+                    _ = recorder?.deleteRetained(received.topic, stamp: nil, existed: true)
                 }
                 switch outcome {
                 case .stored, .older: break
                 case .refused: hub.node.missesRetained.store(true, ordering: .relaxed)
-                case .full: shard.counters.retainedFull.add(1)
-                case .tooDeep: shard.counters.retainedTooDeep.add(1)
+                case .full: context.counters.retainedFull.add(1)
+                case .tooDeep: context.counters.retainedTooDeep.add(1)
                 }
             case .deleted(let topic, let stamp):
                 store.remove(topic, stamp: stamp, wall: wall) {
-                    _ = shard.retainedRecorder?.deleteRetained(topic, stamp: $0, existed: $1)
+                    _ = recorder?.deleteRetained(topic, stamp: $0, existed: $1)
                 }
-                shard.retained.trimTombstones()
+                retained.trimTombstones()
             }
         }
     }

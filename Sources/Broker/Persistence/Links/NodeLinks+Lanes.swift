@@ -139,7 +139,7 @@ extension NodeLinks {
         case .retainedHello: retainedSync.received(.retainedHello, from: peer)
         case .retainedStored: retainedSync.received(.retainedStored, from: peer)
         // By way of the shard that stores the entries before it.
-        case .retainedEnd: shards[peer.slot % shards.count].execute { $0.hub.confirmRetained(of: peer, on: $0.shard) }
+        case .retainedEnd: shards[peer.slot % shards.count].execute { $0.receiver.confirmRetained(of: peer) }
         case .laggingNodes, .laggedNodeDown: if !witness.receive(bytes, from: peer.slot) { reject(peer) }
         case .mark, nil: break
         }
@@ -195,18 +195,6 @@ extension NodeLinks {
         retainedSync.received(.retainedDigest, from: peer)
         let slot = peer.slot
         shards[slot % shards.count].execute { $0.add(ShardLinks.Replay(slot: slot, buckets: buckets)) }
-    }
-
-    private func confirmRetained(of peer: MeshPeer, on shard: Shard) {
-        // Refused entries are requested again, and another marker follows them.
-        let hasAll = !node.missesRetained.load(ordering: .relaxed)
-        retainedSync.receivedEnd(from: peer, hasAll: hasAll)
-        guard hasAll else { return }
-        let confirm: (Bool) -> Void = { [mesh] isStored in
-            guard isStored else { return }
-            _ = mesh.post(StateBatch.retainedStored.signal, to: peer.slot, lane: .state, association: peer.association)
-        }
-        if let commits = shard.commits { commits.whenCommitted(confirm) } else { confirm(true) }
     }
 
     /// What came from the node in that slot is not what it should be. Any thread.
@@ -291,7 +279,7 @@ extension NodeLinks {
 
     private func deliver(_ bytes: Bytes, lane: MeshLane, from slot: Int, to shard: Int) {
         inboxes[shard].append(batch: bytes, lane: lane, from: slot)
-        let mailbox = shards[shard].shard.mailbox
+        let mailbox = shards[shard].scheduler.mailbox
         if mailbox.post(inboxes[shard]) { mailbox.wake() }
         pressIfFull(slot)
     }

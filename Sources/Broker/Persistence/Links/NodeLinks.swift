@@ -117,6 +117,9 @@ final class NodeLinks: @unchecked Sendable {
         hasStarted.store(true, ordering: .releasing)
     }
 
+    /// Releases the shards, which retain this object. The mesh has ended.
+    func end() { shards = [] }
+
     var isStarted: Bool { hasStarted.load(ordering: .acquiring) }
 
     /// The shards run, with all that they have kept: the other nodes may hear of it.
@@ -155,7 +158,7 @@ final class NodeLinks: @unchecked Sendable {
 
     /// Nodes that were asked to wait may go on once all mailboxes are half empty. Any shard's thread.
     func relieve() {
-        guard shards.allSatisfy({ $0.shard.mailbox.backlog.load(ordering: .relaxed) < Mailbox.highWaterMark / 2 })
+        guard shards.allSatisfy({ $0.scheduler.mailbox.backlog.load(ordering: .relaxed) < Mailbox.highWaterMark / 2 })
         else {
             return
         }
@@ -171,7 +174,7 @@ final class NodeLinks: @unchecked Sendable {
 
     /// Asks a node to wait when a mailbox is full, since what is here can't be sent back. Any mailbox: shards pass on what they get.
     func pressIfFull(_ slot: Int) {
-        guard shards.contains(where: { $0.shard.mailbox.backlog.load(ordering: .relaxed) > Mailbox.highWaterMark })
+        guard shards.contains(where: { $0.scheduler.mailbox.backlog.load(ordering: .relaxed) > Mailbox.highWaterMark })
         else {
             return
         }
@@ -206,7 +209,7 @@ final class NodeLinks: @unchecked Sendable {
         }
         if let wall = witness.timerTick(now: now) {
             for shard in shards {
-                shard.execute { OutageReceiver(shard: $0.shard, hub: $0.hub).disconnectAll(createdBy: wall) }
+                shard.execute { $0.receiver.outages.disconnectAll(createdBy: wall) }
             }
         }
         let isComparisonDue = lostNodes.timerTick(now: now)

@@ -39,9 +39,11 @@ final class NodeOutages {
         init(now: Int64) { beganAt = now }
     }
 
-    /// The owner. Set before the first tick.
-    unowned(unsafe) var shard: Shard!
+    /// It retains this component. ``ShardLinks`` sets it before the first tick.
+    unowned(unsafe) var groups: SharedGroupDispatcher!
     private let hub: NodeLinks
+    private let drops: DropReporter
+    private let scheduler: TaskScheduler
     private let context: ShardContext
     /// By slot.
     private var outages = [Outage?](repeating: nil, count: 64)
@@ -54,9 +56,8 @@ final class NodeOutages {
     /// They wait for a task, because a batch may be dropped in the middle of a publish.
     private var dueDrops: [PendingDrop] = []
 
-    init(hub: NodeLinks, context: ShardContext) {
-        self.hub = hub
-        self.context = context
+    init(hub: NodeLinks, drops: DropReporter, scheduler: TaskScheduler, context: ShardContext) {
+        (self.hub, self.drops, self.scheduler, self.context) = (hub, drops, scheduler, context)
     }
 
     private func outage(of slot: Int) -> Outage {
@@ -205,16 +206,16 @@ final class NodeOutages {
     }
 
     private func decide(_ drops: [PendingDrop]) {
-        if dueDrops.isEmpty, !drops.isEmpty { shard.scheduler.resume { [unowned self] in decideDueDrops() } }
+        if dueDrops.isEmpty, !drops.isEmpty { scheduler.resume { [unowned self] in decideDueDrops() } }
         dueDrops += drops
     }
 
     private func decideDueDrops() {
         for drop in exchange(&dueDrops, with: []) {
             if let key = drop.group, let group = hub.router.sharedGroup(key), group.hasStored || !group.isEmpty {
-                shard.groups.redispatch(drop.message, to: group)
+                groups.redispatch(drop.message, to: group)
             } else if drop.isReported {
-                shard.drops.dropped(drop.message, reason: .nodeDown)
+                drops.dropped(drop.message, reason: .nodeDown)
             }
         }
     }

@@ -6,26 +6,41 @@ import MQTTCodec
 ///
 /// Both concern only the sessions that existed when the message was published: a later one's client may have received it on
 /// another node.
-struct OutageReceiver {
+final class OutageReceiver {
     private static let reason = "messages_missed"
 
-    let shard: Shard
-    let hub: NodeLinks
+    private let hub: NodeLinks
+    private let events: RuleEvents
+    private let routes: RouteResolver
+    private let delivery: Delivery
+    private let groups: SharedGroupDispatcher
+    private let drops: DropReporter
+    private let sessions: SessionTable
+    private let outboxes: Outboxes
+    private let context: ShardContext
+
+    init(
+        hub: NodeLinks, events: RuleEvents, routes: RouteResolver, delivery: Delivery, groups: SharedGroupDispatcher,
+        drops: DropReporter, sessions: SessionTable, outboxes: Outboxes, context: ShardContext
+    ) {
+        (self.hub, self.events, self.routes, self.delivery, self.groups) = (hub, events, routes, delivery, groups)
+        (self.drops, self.sessions, self.outboxes, self.context) = (drops, sessions, outboxes, context)
+    }
 
     /// Passes a batch to all shards, in order with the messages that this shard passes to them.
     func receive(_ batch: Bytes, kind: MessageBatch, from slot: Int) {
-        let lead = MessageBatch.lead(of: batch, wall: shard.context.wall)
+        let lead = MessageBatch.lead(of: batch, wall: context.wall)
         guard let stamp = kind.stamp(of: batch) else {
             guard let missed = MissedTopics.decode(kind.body(of: batch)), missed.allSatisfy(Self.isValid) else {
                 return hub.reject(slot)
             }
             return onAllShards { $0.disconnectSubscribers(of: missed, lead: lead) }
         }
-        let (messages, first) = (Array(kind.body(of: batch)), shard.index)
+        let (messages, first) = (Array(kind.body(of: batch)), context.index)
         onAllShards { receiver in
             messages.withUnsafeBytes { bytes in
                 var reader = LinkMessage.Reader(bytes, lead: lead)
-                let isFirst = receiver.shard.index == first
+                let isFirst = receiver.context.index == first
                 let isValid = receiver.deliver(&reader, sentAt: stamp.sentAt &+ lead, toGroups: isFirst)
                 if !isValid, isFirst { receiver.hub.reject(slot) }
             }
@@ -33,9 +48,7 @@ struct OutageReceiver {
     }
 
     private func onAllShards(_ task: @escaping @Sendable (OutageReceiver) -> Void) {
-        for links in hub.shards {
-            shard.outboxes.send(to: links.shard.index) { task(OutageReceiver(shard: links.shard, hub: links.hub)) }
-        }
+        for (index, links) in hub.shards.enumerated() { outboxes.send(to: index) { task(links.receiver.outages) } }
     }
 
     private static func isValid(_ entry: MissedTopics.Entry) -> Bool {
@@ -45,8 +58,8 @@ struct OutageReceiver {
     /// - Parameter wall: by this node's clock.
     private func isAffected(_ session: Session, by wall: Int64) -> Bool {
         // A creation time in the future means that the clock was set back.
-        session.attachedShard == shard.index && !session.isPersistent
-            && (session.createdAt <= wall || session.createdAt > shard.context.wall)
+        session.attachedShard == context.index && !session.isPersistent
+            && (session.createdAt <= wall || session.createdAt > context.wall)
     }
 
     // MARK: Held messages
@@ -56,19 +69,19 @@ struct OutageReceiver {
         while reader.next() {
             let message = reader.message
             guard message.isDeliverable else { return false }
-            shard.counters.progress.add(1)
-            if toGroups { shard.counters.forwardedIn.add(1) }
-            let publisher = shard.rules.events.needsPublisher ? message.makePublisher() : nil
+            context.counters.progress.add(1)
+            if toGroups { context.counters.forwardedIn.add(1) }
+            let publisher = events.needsPublisher ? message.makePublisher() : nil
             defer { withExtendedLifetime(publisher) {} }
             var view = message.view
             view.publisher = publisher
-            let route = shard.routes.route(for: view.topic).takeUnretainedValue()
+            let route = routes.route(for: view.topic).takeUnretainedValue()
             if message.group.isEmpty {
                 disconnect(deliver(view, on: route, sentAt: sentAt))
-            } else if toGroups, view.traits.expiresAt > shard.context.wall {
-                LinkReceiver(shard: shard, hub: hub).deliverToGroup(view, of: message, route: route)
+            } else if toGroups, view.traits.expiresAt > context.wall {
+                message.deliver(view, toGroupOf: route, by: groups)
             } else if toGroups {
-                shard.drops.dropped(view, reason: .expired)
+                drops.dropped(view, reason: .expired)
             }
         }
         return !reader.isDamaged
@@ -81,11 +94,11 @@ struct OutageReceiver {
         let isOvertaken = message.traits.isRetained && hasLaterRetained(message)
         for var target in route.targets where isAffected(target.session, by: sentAt) {
             let (session, dropped) = (target.session, target.session.statistics.droppedQueueFull)
-            if message.traits.expiresAt <= shard.context.wall {
+            if message.traits.expiresAt <= context.wall {
                 let traits = DeliveryTraits(qos: min(target.qos, message.traits.qos), isRetained: false)
-                shard.drops.dropped(message, as: traits, session: session, reason: .expired)
+                drops.dropped(message, as: traits, session: session, reason: .expired)
             } else if !isOvertaken {
-                shard.delivery.deliver(message, &publication, target: &target, epoch: .max)
+                delivery.deliver(message, &publication, target: &target, epoch: .max)
             }
             if target.qos > 0, isOvertaken || session.statistics.droppedQueueFull > dropped { missing.append(session) }
         }
@@ -106,7 +119,7 @@ struct OutageReceiver {
                 disconnectAll(createdBy: entry.lastAt &+ lead)
                 continue
             }
-            let route = entry.topic.withUnsafeBytes { shard.routes.route(for: $0).takeUnretainedValue() }
+            let route = entry.topic.withUnsafeBytes { routes.route(for: $0).takeUnretainedValue() }
             let sessions =
                 entry.receivers == .subscribers
                 ? route.targets.filter { $0.qos > 0 }.map(\.session)
@@ -118,7 +131,7 @@ struct OutageReceiver {
     /// For missed messages whose topics are unknown.
     func disconnectAll(createdBy wall: Int64) {
         disconnect(
-            shard.sessions.settled.filter { session in
+            sessions.settled.filter { session in
                 isAffected(session, by: wall)
                     && session.subscriptions.values.contains { $0.options.qos > 0 && $0.stream == nil }
             })
@@ -127,7 +140,7 @@ struct OutageReceiver {
     private func disconnect(_ sessions: [Session]) {
         for session in sessions {
             guard let connection = session.connection else { continue }
-            shard.context.lines.warning(
+            context.lines.warning(
                 "A subscriber has missed messages during an outage between nodes; disconnecting it.",
                 metadata: ["client.id": "\(session.clientID.escaped)"])
             connection.close(reason: Self.reason, code: .implementationSpecificError)

@@ -5,7 +5,7 @@ import Synchronization
 /// A shard's side of the links to other nodes: one outbox for each, posted at the end of the tick.
 ///
 /// `@unchecked Sendable`: confined to its shard. Other threads use only ``execute(_:)``, ``acknowledged()`` and
-/// the shard's mailbox.
+/// ``scheduler``.
 final class ShardLinks: NodeForwarding, @unchecked Sendable {
     /// What a node that has come up is still to be sent.
     struct Replay {
@@ -15,10 +15,11 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     }
 
     let hub: NodeLinks
-    /// The owner. Set before the first tick.
-    unowned(unsafe) var shard: Shard! {
-        didSet { outages.shard = shard }
-    }
+    let scheduler: TaskScheduler
+    /// They retain this component. ``connect(receiver:groups:sessions:)`` sets them.
+    private(set) unowned(unsafe) var receiver: LinkReceiver!
+    private(set) unowned(unsafe) var sessions: SessionTable!
+    private let events: RuleEvents
     private let context: ShardContext
     /// The batches that are being written, by slot. Owned here, by hand: to count references for each message costs as much as to
     /// write its header.
@@ -60,9 +61,9 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     /// processor's cache.
     private static let batchBytes = 64 * 1024
 
-    init(hub: NodeLinks, context: ShardContext) {
-        (self.hub, self.context) = (hub, context)
-        outages = NodeOutages(hub: hub, context: context)
+    init(hub: NodeLinks, events: RuleEvents, drops: DropReporter, scheduler: TaskScheduler, context: ShardContext) {
+        (self.hub, self.events, self.scheduler, self.context) = (hub, events, scheduler, context)
+        outages = NodeOutages(hub: hub, drops: drops, scheduler: scheduler, context: context)
         outboxes = .allocate(capacity: 64)
         outboxes.initialize(repeating: nil, count: 64)
         writers = .allocate(capacity: 64)
@@ -75,40 +76,37 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         writers.deallocate()
     }
 
+    /// Call it before the first tick.
+    func connect(receiver: LinkReceiver, groups: SharedGroupDispatcher, sessions: SessionTable) {
+        (self.receiver, outages.groups, self.sessions) = (receiver, groups, sessions)
+    }
+
     var hasUnpostedBatches: Bool { used != 0 || retained != nil }
 
     /// Runs a task in the shard's next tick. From any thread.
     func execute(_ task: @escaping @Sendable (ShardLinks) -> Void) {
-        shard.scheduler.execute { [unowned self] in task(self) }
+        scheduler.execute { [unowned self] in task(self) }
     }
 
-    func receiveBatch(_ bytes: Bytes, lane: MeshLane, from slot: Int) {
-        let receiver = LinkReceiver(shard: shard, hub: hub)
-        guard lane != .state else { return receiver.receiveRetained(bytes) }
-        switch MessageBatch(of: bytes) {
-        case let kind? where kind == .resent || kind == .missed:
-            OutageReceiver(shard: shard, hub: hub).receive(bytes, kind: kind, from: slot)
-        case let kind?: receiver.receiveMessages(bytes, kind: kind, from: slot)
-        case nil: break
-        }
-    }
-
+    /// The shard has emptied its mailbox, so the nodes that were paused may resume.
     func mailboxDrained() { if hub.isPressing { hub.relieve() } }
 
-    func confirmedAddition() -> UInt64 { hub.routes.confirmedAddition(waking: shard.mailbox) }
+    /// The last addition to this node's routes that all other nodes have. The shard is woken when it rises next.
+    func confirmedAddition() -> UInt64 { hub.routes.confirmedAddition(waking: scheduler.mailbox) }
 
+    /// The last ``ShardContext/forwardedRound`` that publishers no longer wait for. The shard is woken when it can rise.
     func confirmedRound() -> UInt64 { confirmations.confirmedRound }
 
     /// A node has acknowledged a batch of messages. From any thread.
     func acknowledged() {
-        if awaitsAcknowledgement.exchange(false, ordering: .acquiringAndReleasing) { shard.mailbox.wake() }
+        if awaitsAcknowledgement.exchange(false, ordering: .acquiringAndReleasing) { scheduler.wake() }
     }
 
     // MARK: Messages
 
     func forward(_ message: MessageView, to nodes: UInt64) {
         // Only rules ask who published a delivered message, and all nodes have the same rules.
-        let withPublisher = shard.rules.events.needsPublisher
+        let withPublisher = events.needsPublisher
         if message.traits.qos > 0 { awaitConfirmation(by: nodes) }
         for slot in Slots(nodes) {
             let isFull = write(to: slot) { outbox in
@@ -364,6 +362,6 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
             _ = hub.mesh.post(StateBatch.retainedEnd.signal, to: slot, lane: .state, association: associations[slot])
         }
         guard !replays.isEmpty else { return }
-        if isWaiting { shard.scheduler.wakeSoon() } else { shard.execute { _ in } }
+        if isWaiting { scheduler.wakeSoon() } else { scheduler.execute {} }
     }
 }

@@ -7,12 +7,10 @@ import RuleState
 final class RowRecorder: RowStore {
     private let logs: ShardLogs
     private let writer: CommandWriter
-    private let committer: TickCommitter
 
-    init(_ logs: ShardLogs, committer: TickCommitter) {
+    init(_ logs: ShardLogs) {
         self.logs = logs
         writer = logs.writer
-        self.committer = committer
     }
 
     var hasPeers: Bool { logs.hasPeers }
@@ -48,5 +46,9 @@ final class RowRecorder: RowStore {
 
     var hasPendingJournalEntries: Bool { logs.local?.journal.hasPendingEntries == true }
     func writeJournal() { logs.local?.writeJournal() }
-    func commitRows() { committer.commitRows() }
+
+    func commitRows() {
+        logs.commitLocal()
+        logs.submit()
+    }
 }

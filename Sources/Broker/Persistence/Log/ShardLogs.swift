@@ -9,10 +9,10 @@ final class ShardLogs: MessageQueuing {
     unowned(unsafe) let node: PersistentNode
     let writer: CommandWriter
     let holds = OutputHolds()
-    /// The owner, whose components retain those of the persistence. Set before the first tick.
-    unowned(unsafe) var shard: Shard!
     /// Nil with `durability: none`.
     var local: LocalWrites?
+    /// Whether a batch of this tick has left already, on which completions may depend.
+    var hasSubmitted = false
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
         self.context = context
@@ -33,9 +33,6 @@ final class ShardLogs: MessageQueuing {
         state.intersection([.hasPeers, .lacksFlowCommands]) == .hasPeers ? writer.flowEpoch : 0
     }
 
-    /// Nil while no rule has a sink with a disk buffer.
-    var journal: RowJournal? { shard.rules.pending.storesRows ? local?.journal : nil }
-
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect { writer.publish(message, group: group) }
 
     func routeLater(_ message: MessageView) -> StorageEffect {
@@ -44,5 +41,18 @@ final class ShardLogs: MessageQueuing {
             local?.follow(try unrouted.append(message))
             return .written
         } catch { return writer.refuse(isTemporary: error != .tooLarge) }
+    }
+
+    func commitLocal() {
+        // The batch may end a flow, whose identifier the client then reuses.
+        if writer.isDirty, local?.trimJournal(through: holds.confirmedBatch) == true { writer.followsWAL = true }
+        local?.commit()
+    }
+
+    func submit() {
+        guard writer.isDirty else { return }
+        if !writer.commands.isEmpty { hasSubmitted = true }
+        writer.submit(after: local?.sequence ?? 0)
+        local?.journal.didSubmit(batch: writer.lastBatch)
     }
 }

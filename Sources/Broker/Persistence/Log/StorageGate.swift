@@ -4,8 +4,9 @@ import Storage
 /// Decides from the state of the two logs which messages a shard refuses, and which publishers wait. Confined to its shard.
 final class StorageGate: StorageStatus {
     private let logs: ShardLogs
+    private let rules: RuleStage
 
-    init(_ logs: ShardLogs) { self.logs = logs }
+    init(_ logs: ShardLogs, rules: RuleStage) { (self.logs, self.rules) = (logs, rules) }
 
     var acceptsClients: Bool { logs.node.acceptsClients }
     var hasPeers: Bool { logs.hasPeers }
@@ -13,7 +14,7 @@ final class StorageGate: StorageStatus {
     var isWritable: Bool {
         let state = logs.state
         return acceptsClients && state.contains(.served) && !state.refusesWrites && !state.contains(.overfull)
-            && logs.local?.refuses != true && !logs.writer.broadcasts.queue.isFull && !logs.shard.rules.sets.delaysRows
+            && logs.local?.refuses != true && !logs.writer.broadcasts.queue.isFull && !rules.sets.delaysRows
     }
 
     func refuses(on route: Route?, qos: UInt8, isRetained: Bool, hasPayload: Bool, beginsFlow: Bool) -> Bool {
@@ -36,7 +37,7 @@ final class StorageGate: StorageStatus {
     func updateCongestion(_ state: SessionLogState) {
         let congestion = logs.context.congestion
         congestion.isLogBehind =
-            logs.local?.store.log.isBehind == true || state.contains(.unverified) || logs.shard.rules.sets.delaysRows
+            logs.local?.store.log.isBehind == true || state.contains(.unverified) || rules.sets.delaysRows
             || state.delaysWrites
             || canRouteUnrouted && logs.node.unrouted?.isUnreadable.load(ordering: .relaxed) == false
         congestion.largeMessages.update(
@@ -46,8 +47,8 @@ final class StorageGate: StorageStatus {
         congestion.isBroadcastQueueLong = logs.writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = logs.local?.refuses == true || state.refusesWrites
         congestion.mayRefuseMessages =
-            congestion.isStorageRefusing || logs.shard.rules.sets.refusesRows
-            || logs.shard.rules.pending.stateInputs.mayRefuse
+            congestion.isStorageRefusing || rules.sets.refusesRows
+            || rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
         congestion.routesLater = state.contains(.unverifiable)
     }

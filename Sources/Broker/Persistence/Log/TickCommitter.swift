@@ -4,24 +4,25 @@ import Storage
 
 /// Commits a shard's writes, first to the node's own WAL and then to the session log, and releases what has waited for
 /// them. Confined to its shard. [ADR-0009]
-final class TickCommitter: TickCommitting, CommitOrdering {
+final class TickCommitter: OutputHolder, CommitOrdering {
     private let logs: ShardLogs
     private let writer: CommandWriter
     private let holds: OutputHolds
+    private let rules: RuleStage
+    private let scheduler: TaskScheduler
     private var completions: [(Bool) -> Void] = []
-    /// A batch of this tick has left already, and completions may depend on it.
-    private var hasSubmitted = false
     /// This tick ends by applying its batches itself. [ADR-0020]
     private var hasInlineTurn = false
 
-    init(_ logs: ShardLogs) {
-        self.logs = logs
+    init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
+        (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
         writer = logs.writer
         holds = logs.holds
     }
 
     // MARK: Commits
 
+    /// Releases the output whose writes are committed.
     func releaseOutput() {
         holds.release(
             acknowledgeable: logs.local?.store.acknowledgeable ?? 0, hasWALFailed: logs.local?.hasFailed ?? false,
@@ -31,7 +32,7 @@ final class TickCommitter: TickCommitting, CommitOrdering {
     var hasUncommittedWrites: Bool { writer.isDirty || logs.local?.isDirty == true || !completions.isEmpty }
 
     func commitTick() {
-        let awaitsLog = holds.awaitsSessionLog || hasSubmitted || !writer.commands.isEmpty
+        let awaitsLog = holds.awaitsSessionLog || logs.hasSubmitted || !writer.commands.isEmpty
         commitWrites()
         guard !completions.isEmpty else { return }
         for completion in exchange(&completions, with: []) {
@@ -42,60 +43,42 @@ final class TickCommitter: TickCommitting, CommitOrdering {
 
     func submitEarly() {
         // A flow must not be recorded in an earlier batch than its rows.
-        if logs.shard.rules.pending.storesRows { logs.shard.rules.storeRows() }
+        if rules.pending.storesRows { rules.storeRows() }
         commitWrites()
     }
 
-    func commitRows() {
-        commitLocal()
-        submit()
-    }
-
     private func commitWrites() {
-        commitLocal()
-        if writer.isDirty, logs.shard.hasSpareTime, !hasInlineTurn {
+        logs.commitLocal()
+        if writer.isDirty, logs.context.hasSpareTime, !hasInlineTurn {
             hasInlineTurn = true
             logs.node.service?.beginInlineTurn()
         }
-        submit()
-    }
-
-    private func commitLocal() {
-        // The batch may end a flow, whose identifier the client then reuses.
-        if writer.isDirty, logs.local?.trimJournal(through: holds.confirmedBatch) == true { writer.followsWAL = true }
-        logs.local?.commit()
-    }
-
-    private func submit() {
-        guard writer.isDirty else { return }
-        if !writer.commands.isEmpty { hasSubmitted = true }
-        writer.submit(after: logs.local?.sequence ?? 0)
-        logs.local?.journal.didSubmit(batch: writer.lastBatch)
+        logs.submit()
     }
 
     func finishTick() {
         logs.local?.finishTick()
         if exchange(&hasInlineTurn, with: false) { logs.node.service?.endInlineTurn() }
         holds.endTick()
-        hasSubmitted = false
+        logs.hasSubmitted = false
     }
 
     /// Has the shard woken when held output can be released, or deferred acknowledgements are due.
     func arrangeWake(_ state: SessionLogState) {
-        if writer.hasDeferred { logs.shard.scheduler.wakeSoon() }
+        if writer.hasDeferred { scheduler.wakeSoon() }
         if let local = logs.local, let awaited = holds.awaitedSequence(above: local.store.acknowledgeable) {
             local.waiter.wait(for: awaited)
             // The WAL wakes nobody for what it has passed, or once it has failed.
             if local.store.acknowledgeable >= awaited {
-                logs.shard.scheduler.wake()
+                scheduler.wake()
             } else if local.hasFailed {
-                logs.shard.scheduler.wakeSoon()
+                scheduler.wakeSoon()
             }
         }
         if holds.isReleasable(
             acknowledgeable: logs.local?.store.acknowledgeable ?? 0, isLost: state.contains(.unavailable))
         {
-            logs.shard.scheduler.wake()
+            scheduler.wake()
         }
     }
 
@@ -115,7 +98,7 @@ final class TickCommitter: TickCommitting, CommitOrdering {
     func holdBack(_ writer: PacketWriter) -> Bool {
         if writer.isHeld, hasUncommittedWrites {
             // A connection may close in the middle of a tick. A flow must not be recorded in an earlier batch than its rows.
-            if logs.shard.rules.pending.storesRows { logs.shard.rules.storeRows() }
+            if rules.pending.storesRows { rules.storeRows() }
             commitTick()
         }
         return holds.holdBack(

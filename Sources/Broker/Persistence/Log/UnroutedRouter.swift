@@ -22,13 +22,13 @@ final class UnroutedRouter {
     private let logs: ShardLogs
     private let gate: StorageGate
     private let committer: TickCommitter
+    private let routes: RouteResolver
+    private let scheduler: TaskScheduler
     private var phase = Phase.idle
 
-    init(_ unrouted: UnroutedQueue, logs: ShardLogs, gate: StorageGate, committer: TickCommitter) {
-        self.unrouted = unrouted
-        self.logs = logs
-        self.gate = gate
-        self.committer = committer
+    init(_ unrouted: UnroutedQueue, roles: PersistenceRoles, routes: RouteResolver, scheduler: TaskScheduler) {
+        (self.unrouted, self.routes, self.scheduler) = (unrouted, routes, scheduler)
+        (logs, gate, committer) = (roles.logs, roles.gate, roles.committer)
         reader = StoreReader(unrouted.store)
     }
 
@@ -36,7 +36,7 @@ final class UnroutedRouter {
     func schedule() {
         guard phase == .idle else { return }
         phase = .busy
-        logs.shard.scheduler.resume { [self] in step() }
+        scheduler.resume { [self] in step() }
     }
 
     func timerTick() { if phase == .backingOff { phase = .idle } }
@@ -83,7 +83,7 @@ final class UnroutedRouter {
         defer { withExtendedLifetime(publisher) {} }
         var view = message.view
         view.publisher = publisher
-        let route = logs.shard.routes.route(for: view.topic).takeUnretainedValue()
+        let route = routes.route(for: view.topic).takeUnretainedValue()
         var effects: StorageEffect = []
         if route.hasStoredSubscribers(qos: view.traits.qos, logs.context.settings) {
             effects = logs.publish(view, group: nil)

@@ -15,6 +15,8 @@ final class ConnectionJournal {
 
     /// Whether it records the shard's connections.
     private(set) var isActive = false
+    /// It retains this component. ``PersistenceRoles`` sets it before the first tick.
+    unowned(unsafe) var sessions: SessionTable!
 
     private let logs: ShardLogs
     /// Since when earlier runs have recorded all their connections.
@@ -78,7 +80,7 @@ final class ConnectionJournal {
 
     private func begin() {
         (isActive, mayHaveEntries) = (true, true)
-        for session in logs.shard.sessions.settled {
+        for session in sessions.settled {
             guard let connection = session.connection?.summary else { continue }
             put(PresenceEvent(.lost(at: 0), of: connection, in: session))
         }

@@ -11,24 +11,26 @@ final class PresenceOrder: PresenceOrdering {
     private static let stepSize = 1000
 
     let journal: ConnectionJournal
+    /// They retain this component. ``PersistenceRoles`` sets them before the first tick.
+    unowned(unsafe) var holder: SessionHolder!
+    unowned(unsafe) var requests: SessionRequests!
+    unowned(unsafe) var table: SessionTable!
+    unowned(unsafe) var reporter: PresenceReporter!
 
     private let logs: ShardLogs
     private let backlog: PresenceBacklog
-    /// The owner. Set before the first tick.
-    unowned(unsafe) var side: PersistentShard!
+    private let rules: RuleStage
+    private let scheduler: TaskScheduler
     /// By epoch, the sessions that have ended, and are deleted when their events have been raised.
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
 
-    init(_ logs: ShardLogs) {
-        self.logs = logs
+    init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
+        (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
         backlog = logs.node.presence
         journal = ConnectionJournal(logs)
     }
-
-    private var shard: Shard { logs.shard }
-    private var reporter: PresenceReporter { shard.handlers.admission.presence }
 
     /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
     private var hasStarted: Bool { !logs.node.isStartingUp }
@@ -38,7 +40,7 @@ final class PresenceOrder: PresenceOrdering {
         let state = logs.state
         guard hasStarted, state.contains(.hasPeers) else { return hasStarted }
         return state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
-            && !shard.rules.events.isMovingPresenceRows
+            && !rules.events.isMovingPresenceRows
     }
 
     private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || !logs.hasPeers) }
@@ -58,13 +60,13 @@ final class PresenceOrder: PresenceOrdering {
         }
         let epoch = HeldSession.of(session)?.epoch
         if mayRaise(for: session), !hasWaitingEvents(session) { return raise([event], epoch: epoch) }
-        if !backlog.append(event, epoch: epoch, owner: session.owner, shard: shard.index) {
+        if !backlog.append(event, epoch: epoch, owner: session.owner, shard: logs.context.index) {
             logs.context.lines.warning(
                 "Too many connection events wait for the session log; those of a closed connection are dropped.",
                 metadata: ["limit": "\(PresenceBacklog.maxEvents)"])
         }
         // The record must not have a connection whose start is not raised.
-        if !flush(session), event.start != nil { side.holder.save(session) }
+        if !flush(session), event.start != nil { holder.save(session) }
     }
 
     /// Ends the connection in a record that the node has been granted. The caller changes the record next.
@@ -93,7 +95,7 @@ final class PresenceOrder: PresenceOrdering {
         guard hasWaitingEvents(session) else { return true }
         guard mayRaise(for: session) else { return false }
         raise(backlog.take(of: session.clientID, includesOpen: true), epoch: HeldSession.of(session)?.epoch)
-        side.holder.save(session)
+        holder.save(session)
         return true
     }
 
@@ -112,7 +114,6 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
     private func raise(_ events: [PresenceEvent], epoch: UInt64?) {
-        let rules = shard.rules
         guard logs.hasPeers else {
             journal.update(hasListeners: reporter.hasListeners)
             for event in events {
@@ -163,7 +164,7 @@ final class PresenceOrder: PresenceOrdering {
         journal.update(hasListeners: reporter.hasListeners)
         guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
-        shard.rules.handOver()
+        rules.handOver()
         guard due.isEmpty else { return }
         due = backlog.clientIDs
         step()
@@ -177,21 +178,21 @@ final class PresenceOrder: PresenceOrdering {
             }
             advance(clientID)
         }
-        shard.rules.handOver()
-        if !due.isEmpty { shard.scheduler.postpone { [unowned self] in step() } }
+        rules.handOver()
+        if !due.isEmpty { scheduler.postpone { [unowned self] in step() } }
     }
 
     private func advance(_ clientID: String) {
         let found = logs.node.registry.find(clientID)
-        guard let entry = backlog[clientID], found?.owner ?? entry.shard == shard.index else { return }
+        guard let entry = backlog[clientID], found?.owner ?? entry.shard == logs.context.index else { return }
         if let session = found?.session {
             // One that the log does not know is registered like any other.
-            if shard.sessions.isSettled(session) { flush(session) }
+            if table.isSettled(session) { flush(session) }
         } else if !logs.hasPeers {
-            guard logs.node.registry.beginDeparture(of: clientID, from: shard.index) else { return }
+            guard logs.node.registry.beginDeparture(of: clientID, from: logs.context.index) else { return }
             raise(backlog.take(of: clientID, includesOpen: false), epoch: nil)
         } else if entry.recorded == nil, let last = entry.events.last {
-            side.requests.register(
+            requests.register(
                 clientID, owner: entry.owner, connectedAt: last.connection.connectedAt, hasEnded: true)
         }
     }

@@ -7,11 +7,11 @@ final class DelayedRecorder: DelayedRecording {
     private let logs: ShardLogs
     private let writer: CommandWriter
     private let committer: TickCommitter
+    private let rules: RuleStage
 
-    init(_ logs: ShardLogs, committer: TickCommitter) {
-        self.logs = logs
+    init(_ logs: ShardLogs, committer: TickCommitter, rules: RuleStage) {
+        (self.logs, self.committer, self.rules) = (logs, committer, rules)
         writer = logs.writer
-        self.committer = committer
     }
 
     var requiredEpoch: UInt64 { logs.requiredEpoch }
@@ -35,9 +35,9 @@ final class DelayedRecorder: DelayedRecording {
 
     func takeDelayed(_ id: MessageID, publish: () -> StorageEffect?) -> Bool {
         let earlier = logs.node.journaled.delayed[id]
-        logs.shard.rules.repeats.note(id, storedIn: earlier?.sinks)
-        if logs.shard.rules.hasRules {
-            logs.shard.rules.repeats.note(id, as: .init(key: DeliveryID(high: id.high, low: id.low)))
+        rules.repeats.note(id, storedIn: earlier?.sinks)
+        if rules.hasRules {
+            rules.repeats.note(id, as: .init(key: DeliveryID(high: id.high, low: id.low)))
         }
         let effects = publish()
         guard effects?.contains(.noRoom) != true else { return false }
@@ -46,7 +46,7 @@ final class DelayedRecorder: DelayedRecording {
             writer.followsWAL = true
         }
         committer.after(effects ?? [], run: delete)
-        if effects != nil { logs.journal?.add(delayed: id, earlier: earlier) }
+        if effects != nil, rules.pending.storesRows { logs.local?.journal.add(delayed: id, earlier: earlier) }
         return true
     }
 }

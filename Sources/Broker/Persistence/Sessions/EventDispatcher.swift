@@ -4,91 +4,112 @@ import Sessions
 import Topics
 
 /// Decodes the session log's events for one shard, and passes each to its component. Confined to its shard.
-struct EventDispatcher {
-    private let side: PersistentShard
+final class EventDispatcher {
+    let largeMessages = LargeMessages()
+
+    private let roles: PersistenceRoles
+    private let drain: QueueDrain
+    private let queuedEvents: QueuedEventReporter
+    private let sharedBacklogs: SharedBacklogMover
+    private let ruleEvents: RuleEvents
+    private let delivery: Delivery
+    private let groups: SharedGroupDispatcher
+    private let drops: DropReporter
+    /// The message to which the following events refer. It borrows from the events that are being handled.
     private var body = Bytes(start: nil, count: 0)
     private var decoded: FedMessage?
 
-    static func run(_ events: Bytes, on side: PersistentShard) {
-        var (dispatcher, input) = (EventDispatcher(side: side), StoredReader(events))
+    init(
+        _ roles: PersistenceRoles, drain: QueueDrain, queuedEvents: QueuedEventReporter,
+        sharedBacklogs: SharedBacklogMover, ruleEvents: RuleEvents, delivery: Delivery, groups: SharedGroupDispatcher,
+        drops: DropReporter
+    ) {
+        (self.roles, self.drain, self.queuedEvents, self.sharedBacklogs) = (roles, drain, queuedEvents, sharedBacklogs)
+        (self.ruleEvents, self.delivery, self.groups, self.drops) = (ruleEvents, delivery, groups, drops)
+    }
+
+    private var logs: ShardLogs { roles.logs }
+    private var holder: SessionHolder { roles.holder }
+    private var counters: ShardCounters { logs.context.counters }
+
+    func run(_ events: Bytes) {
+        defer { (body, decoded) = (Bytes(start: nil, count: 0), nil) }
+        var input = StoredReader(events)
         while !input.isAtEnd {
             guard let event = ShardEvent(&input) else {
-                return side.logs.context.lines.log(.error, "Cannot read an event of the session log.")
+                return logs.context.lines.log(.error, "Cannot read an event of the session log.")
             }
-            dispatcher.handle(event)
+            handle(event)
         }
     }
 
-    private init(side: PersistentShard) { self.side = side }
-
-    private mutating func message(_ note: QueueNote) -> FedMessage? {
+    private func message(_ note: QueueNote) -> FedMessage? {
         if decoded == nil {
             decoded = FedMessage(
-                body, note, withPublisher: side.logs.shard.rules.events.needsPublisher, sharing: side.largeMessages)
+                body, note, withPublisher: ruleEvents.needsPublisher, sharing: largeMessages)
         }
         return decoded
     }
 
     private static func reason(_ code: UInt8) -> DropReason { DropReason(rawValue: Int(code)) ?? .sessionReplaced }
 
-    private mutating func handle(_ event: ShardEvent) {
-        let (holder, shard): (SessionHolder, Shard) = (side.holder, side.logs.shard)
+    private func handle(_ event: ShardEvent) {
         switch event {
         case .body(let bytes): (body, decoded) = (bytes, nil)
         case .deliver(let epoch, let connection, let position, let note):
             guard let session = holder.sessions[epoch], let held = HeldSession.of(session) else { return }
             guard let fed = message(note) else {
-                shard.counters.storageLost.add(1)
-                return side.sender.acknowledged(position, of: held)
+                counters.storageLost.add(1)
+                return roles.sender.acknowledged(position, of: held)
             }
             guard session.connection != nil else {
-                return side.queuedEvents.receive(
+                return queuedEvents.receive(
                     fed, note, position: position, connection: connection, for: session, held)
             }
-            side.sender.receive(fed.queued(note), position: position, connection: connection, for: session, held)
+            roles.sender.receive(fed.queued(note), position: position, connection: connection, for: session, held)
         case .counts(let epoch, let unfed, let enqueued, let dropped):
-            if dropped > 0 { shard.drops.droppedInLog(Int(dropped), of: holder.sessions[epoch]) }
+            if dropped > 0 { drops.droppedInLog(Int(dropped), of: holder.sessions[epoch]) }
             guard let session = holder.sessions[epoch], let held = HeldSession.of(session) else { return }
             held.unfed = Int(unfed)
             session.statistics.enqueued += Int(enqueued)
-            if session.retainedBacklog.hasOthers { shard.delivery.sendQueued(of: session) }
+            if session.retainedBacklog.hasOthers { delivery.sendQueued(of: session) }
         case .confirmed(let batch):
-            side.logs.holds.confirmedBatch = batch
-            side.logs.writer.broadcasts.confirm(through: batch)
-            side.logs.writer.releaseBroadcasts()
-        case .unrouted(let batch): side.logs.holds.firstUnroutedBatch = batch
-        case .members(let group, let members): shard.groups.setStoredMembers(members, of: group)
+            logs.holds.confirmedBatch = batch
+            logs.writer.broadcasts.confirm(through: batch)
+            logs.writer.releaseBroadcasts()
+        case .unrouted(let batch): logs.holds.firstUnroutedBatch = batch
+        case .members(let group, let members): groups.setStoredMembers(members, of: group)
         case .relayed(let client, let note):
-            guard let queued = message(note)?.queued(note) else { return shard.counters.storageLost.add(1) }
-            side.relay.receive(queued, for: String(decoding: client, as: UTF8.self))
+            guard let queued = message(note)?.queued(note) else { return counters.storageLost.add(1) }
+            roles.relay.receive(queued, for: String(decoding: client, as: UTF8.self))
         case .unsent(let epoch, let token, let position, let note):
-            side.sharedBacklogs.receive(message(note), note, position: position, epoch: epoch, token: token)
+            sharedBacklogs.receive(message(note), note, position: position, epoch: epoch, token: token)
         case .unsentEnd(let epoch, let token, let next):
-            side.sharedBacklogs.endStep(next: next, epoch: epoch, token: token)
+            sharedBacklogs.endStep(next: next, epoch: epoch, token: token)
         case .granted(let epoch, let image): holder.granted(epoch: epoch, image)
         case .grantedDelayed(let value):
             if let delayed = DelayedRecord.decode(value) {
-                side.logs.node.delayed.restore([delayed])
+                logs.node.delayed.restore([delayed])
             } else {
-                shard.counters.storageLost.add(1)
+                counters.storageLost.add(1)
             }
         case .revoked(let epoch, let client): holder.revoked(epoch: epoch, client: client)
         case .wanted(let epoch, let client, let asker, let isCleanStart, let isAccepted):
             holder.wanted(epoch: epoch, client: client, by: asker, isCleanStart: isCleanStart, isAccepted: isAccepted)
         case .refused(let client, let refusal, let epoch, let isHolderUp):
-            side.requests.refused(
+            roles.requests.refused(
                 String(decoding: client, as: UTF8.self), refusal, epoch: epoch, isHolderUp: isHolderUp)
         case .dropped(let epoch, let client, let note):
             guard let queued = message(note)?.queued(note) else {
-                return shard.drops.droppedInLog(1, of: holder.sessions[epoch])
+                return drops.droppedInLog(1, of: holder.sessions[epoch])
             }
             guard let session = holder.sessions[epoch] else {
-                return shard.drops.dropped(
+                return drops.dropped(
                     queued, clientID: String(decoding: client, as: UTF8.self), reason: .queueFull)
             }
-            shard.drops.dropped(queued, session: session, reason: .queueFull)
+            drops.dropped(queued, session: session, reason: .queueFull)
         case .drain(let epoch, let client, let reason, let position, let note, let wasSent):
-            side.drain.add(
+            drain.add(
                 .init(
                     epoch: epoch, clientID: String(decoding: client, as: UTF8.self), reason: Self.reason(reason),
                     position: position,
@@ -96,17 +117,17 @@ struct EventDispatcher {
         case .unassigned(let name):
             guard let message = StoredMessageCodec.decode(body)?.makeMessage() else { return }
             let group = SharedFilter("$share/" + String(decoding: name, as: UTF8.self)).flatMap(
-                side.logs.node.router.sharedGroup)
-            shard.groups.redispatch(message, to: group?.withoutStored)
-        case .discarded(let count, let reason): shard.counters.countDropped(Self.reason(reason), Int(count))
+                logs.node.router.sharedGroup)
+            groups.redispatch(message, to: group?.withoutStored)
+        case .discarded(let count, let reason): counters.countDropped(Self.reason(reason), Int(count))
         case .welcomed:
             holder.welcomed()
-            side.requests.askAgain()
+            roles.requests.askAgain()
         case .fenced:
             holder.fenced()
-            side.drain.removeAll()
-            side.logs.holds.abandonUnconfirmed(through: side.logs.writer.lastBatch)
-            side.committer.abandonQueuedBroadcasts()
+            drain.removeAll()
+            logs.holds.abandonUnconfirmed(through: logs.writer.lastBatch)
+            roles.committer.abandonQueuedBroadcasts()
         }
     }
 }

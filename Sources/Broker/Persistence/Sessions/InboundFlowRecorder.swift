@@ -7,13 +7,13 @@ final class InboundFlowRecorder: InboundFlowRecording {
     private let logs: ShardLogs
     private let writer: CommandWriter
     private let committer: TickCommitter
+    private let rules: RuleStage
     /// The message of the QoS 2 flow that is being published, which borrows from its packet.
     private var flow: (message: MessageView, earlier: RowJournal.Entry?, number: UInt64?)?
 
-    init(_ logs: ShardLogs, committer: TickCommitter) {
-        self.logs = logs
+    init(_ logs: ShardLogs, committer: TickCommitter, rules: RuleStage) {
+        (self.logs, self.committer, self.rules) = (logs, committer, rules)
         writer = logs.writer
-        self.committer = committer
     }
 
     func beginInboundFlow(_ identifier: UInt16, for message: inout MessageView, of session: Session) {
@@ -22,17 +22,17 @@ final class InboundFlowRecorder: InboundFlowRecording {
         let earlier = held?.takeJournaledFlow(identifier, for: message)
         if let earlier {
             message.id = earlier.id
-            logs.shard.rules.repeats.note(earlier.id, storedIn: earlier.sinks)
+            rules.repeats.note(earlier.id, storedIn: earlier.sinks)
         }
         flow = (message, earlier, nil)
-        guard logs.shard.rules.hasRules else { return }
+        guard rules.hasRules else { return }
         var repeated = RepeatedMessages.ExactlyOnce(requiredEpoch: logs.requiredEpoch)
         if let held, !logs.state.contains(.lacksFlowCommands) {
             let number = held.nextFlowNumber(identifier)
             flow?.number = number
             repeated.key = held.key(of: message, flow: number, of: session, cluster: writer.client.cluster)
         }
-        logs.shard.rules.repeats.note(message.id, as: repeated)
+        rules.repeats.note(message.id, as: repeated)
     }
 
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
@@ -49,8 +49,9 @@ final class InboundFlowRecorder: InboundFlowRecording {
             } else if let held = HeldSession.of(session) {
                 recordFlow(packet.packetIdentifier, number: flow?.number, epoch: held.epoch)
             }
-            if let flow {
-                logs.journal?.add(flow.message, earlier: flow.earlier, identifier: packet.packetIdentifier, of: session)
+            if let flow, rules.pending.storesRows {
+                logs.local?.journal.add(
+                    flow.message, earlier: flow.earlier, identifier: packet.packetIdentifier, of: session)
             }
         }
         if !storage.contains(.queued) { writer.hold(forSessionLog: storage.contains(.logged)) }

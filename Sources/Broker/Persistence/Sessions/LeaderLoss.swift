@@ -11,21 +11,22 @@ final class LeaderLoss {
     /// Timer ticks for which an unfit node waits to be fenced, so that other nodes publish its clients' wills.
     private static let fenceTicks = 1
 
-    private let logs: ShardLogs
+    private let context: ShardContext
     private let holder: SessionHolder
+    private let sessions: SessionTable
+    private let connections: ConnectionTable
     /// The epochs of the disconnected sessions; nil while the log is available.
     private var disconnected: [UInt64]?
     private var unfitTicks = 0
 
-    init(_ logs: ShardLogs, holder: SessionHolder) {
-        self.logs = logs
-        self.holder = holder
+    init(holder: SessionHolder, sessions: SessionTable, connections: ConnectionTable, context: ShardContext) {
+        (self.holder, self.sessions, self.connections, self.context) = (holder, sessions, connections, context)
     }
 
     func timerTick(_ state: SessionLogState, isUnfit: Bool) {
         unfitTicks = isUnfit ? unfitTicks + 1 : 0
         if state.contains(.cutOff) || unfitTicks > Self.fenceTicks {
-            for connection in logs.shard.connections where connection.state == .connected {
+            for connection in connections.all where connection.state == .connected {
                 connection.close(reason: Self.reason, code: .useAnotherServer)
             }
         }
@@ -47,9 +48,9 @@ final class LeaderLoss {
     private func restartExpiry() {
         for epoch in disconnected.take() ?? [] {
             guard let session = holder.sessions[epoch], session.connection == nil else { continue }
-            session.leftAt = logs.shard.context.wall
+            session.leftAt = context.wall
             holder.save(session)
-            logs.shard.sessions.beginExpiry(of: session)
+            sessions.beginExpiry(of: session)
         }
     }
 }

@@ -49,12 +49,9 @@ final class QueueRelay {
         received[ByteString(clientID), default: ([], context.now)].messages.append(message)
     }
 
-    /// The session has been granted to this shard.
-    func restore(queueOf session: Session) {
-        guard !received.isEmpty else { return }
-        for message in received.removeValue(forKey: ByteString(session.clientID))?.messages ?? [] {
-            logs.shard.delivery.enqueue(message, in: session)
-        }
+    /// Removes the messages of a session that has been granted to this shard.
+    func take(queueOf session: Session) -> [QueuedMessage] {
+        received.isEmpty ? [] : received.removeValue(forKey: ByteString(session.clientID))?.messages ?? []
     }
 
     func timerTick() {

@@ -14,17 +14,22 @@ final class QueuedEventReporter {
 
     private let logs: ShardLogs
     private let holder: SessionHolder
+    private let sessions: SessionTable
+    private let stage: RuleStage
+    private let admission: PublishAdmission
+    private let pipeline: PublishPipeline
     /// The epochs of the sessions whose feed is paused, each once. Their messages stay in the store.
     private var paused: (order: Deque<UInt64>, epochs: Set<UInt64>) = ([], [])
     /// Since the sinks last got their rows.
     private var stepBytes = 0
 
-    init(_ logs: ShardLogs, holder: SessionHolder) {
-        self.logs = logs
-        self.holder = holder
+    init(
+        _ logs: ShardLogs, holder: SessionHolder, sessions: SessionTable, rules: RuleStage, admission: PublishAdmission,
+        pipeline: PublishPipeline
+    ) {
+        (self.logs, self.holder, self.sessions) = (logs, holder, sessions)
+        (stage, self.admission, self.pipeline) = (rules, admission, pipeline)
     }
-
-    private var shard: Shard { logs.shard }
 
     /// Takes a fed message, unless it is for another connection or has been fed by an earlier leader. A session that is
     /// leaving the shard is about to be resumed.
@@ -32,7 +37,7 @@ final class QueuedEventReporter {
         _ fed: FedMessage, _ note: QueueNote, position: UInt64, connection: UInt32, for session: Session,
         _ held: HeldSession
     ) {
-        guard connection == held.connection, position >= held.fedBelow, shard.sessions.isSettled(session) else {
+        guard connection == held.connection, position >= held.fedBelow, sessions.isSettled(session) else {
             return
         }
         guard mayReport else {
@@ -41,7 +46,7 @@ final class QueuedEventReporter {
             return
         }
         held.fedBelow = position + 1
-        guard let rules = shard.rules.events.sets[.messageQueued] else {
+        guard let rules = stage.events.sets[.messageQueued] else {
             return logs.writer.append(.reported(epoch: held.epoch, below: .max))
         }
         if !movesToOtherMember(fed, isMovable: note.qos == 1 || position >= held.sentBelow) {
@@ -49,9 +54,9 @@ final class QueuedEventReporter {
         }
         logs.writer.append(.reported(epoch: held.epoch, below: position + 1))
         stepBytes += fed.message.byteCount + PublishAdmission.rowOverhead
-        guard stepBytes >= shard.admission.maxStepBytes else { return }
+        guard stepBytes >= admission.maxStepBytes else { return }
         stepBytes = 0
-        shard.admission.endStep()
+        admission.endStep()
     }
 
     func timerTick() {
@@ -62,15 +67,15 @@ final class QueuedEventReporter {
             guard let session = holder.sessions[epoch], session.connection == nil else { continue }
             // The new connection number restarts the leader's feed. It has also ended the move of a shared backlog.
             holder.save(session)
-            shard.sessions.subscriptionsChanged(of: session)
+            sessions.subscriptionsChanged(of: session)
         }
     }
 
     /// Like a publisher, this waits for a full sink, and for a node that may not have its rules yet.
     private var mayReport: Bool {
         guard !logs.context.isDraining, !logs.state.contains(.lacksQueuedEvents) else { return false }
-        let rules = shard.rules.events.sets[.messageQueued]
-        return shard.admission.obstacle(to: shard.admission.demand(of: rules), of: .init(rules)) == nil
+        let rules = stage.events.sets[.messageQueued]
+        return admission.obstacle(to: admission.demand(of: rules), of: .init(rules)) == nil
     }
 
     /// Whether ``SharedBacklogMover`` will give the message to an online member of its group.
@@ -84,16 +89,15 @@ final class QueuedEventReporter {
     private func raise(
         _ queued: QueuedMessage, position: UInt64, for session: Session, epoch: UInt64, _ rules: RuleSetRunner
     ) {
-        let stage = shard.rules
-        shard.pipeline.publishEvents()
+        pipeline.publishEvents()
         // If another node has taken the session meanwhile, none of the commands counts, and that node raises the event.
         logs.writer.flowEpoch = epoch
         defer { logs.writer.flowEpoch = 0 }
         let id = queued.message.header.id
         let key = DeliveryID(high: id.high, low: stableHash(text: session.clientID, seed: id.low) &+ position)
         stage.events.messageQueued(queued, session: session, as: .init(key: key, requiredEpoch: logs.requiredEpoch))
-        if shard.pipeline.hasDeferred {
-            shard.admission.charge(shard.pipeline.publishDeferred().obstacle, to: .init(rules))
+        if pipeline.hasDeferred {
+            admission.charge(pipeline.publishDeferred().obstacle, to: .init(rules))
         }
         guard stage.pending.storesRows else { return }
         stage.pending.awaitCommit(replicated: rules.requiresReplication)

@@ -15,6 +15,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private static let inputTimeout: Int64 = 500
 
     let unverified: UnverifiedTasks
+    /// It retains this component. ``PersistenceRoles`` sets it before the first tick.
+    unowned(unsafe) var table: SessionTable!
 
     private let logs: ShardLogs
     private let context: ShardContext
@@ -23,6 +25,10 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private let sender: SessionSender
     private let relay: QueueRelay
     private let presence: PresenceOrder
+    private let committer: TickCommitter
+    private let rules: RuleStage
+    private let scheduler: TaskScheduler
+    private let outboxes: Outboxes
     private(set) var sessions: [UInt64: Session] = [:]
     /// Grants that wait for another session of the client to end or to arrive.
     private var postponed: Set<UInt64> = []
@@ -32,20 +38,18 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private var registrationEnd: Int64 = 0
 
     init(
-        _ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay, presence: PresenceOrder
+        _ logs: ShardLogs, requests: SessionRequests, sender: SessionSender, relay: QueueRelay, presence: PresenceOrder,
+        committer: TickCommitter, rules: RuleStage, scheduler: TaskScheduler, outboxes: Outboxes
     ) {
         self.logs = logs
         context = logs.context
         writer = logs.writer
-        self.requests = requests
-        self.sender = sender
-        self.relay = relay
-        self.presence = presence
+        (self.requests, self.sender, self.relay, self.presence) = (requests, sender, relay, presence)
+        (self.committer, self.rules, self.scheduler, self.outboxes) = (committer, rules, scheduler, outboxes)
         unverified = UnverifiedTasks(client: writer.client)
     }
 
     private var node: PersistentNode { logs.node }
-    private var shard: Shard { logs.shard }
 
     func removeAll() {
         sessions = [:]
@@ -72,9 +76,9 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Saves a new connection. Until the log has it, a request for the session may be an earlier connection's.
     private func register(_ session: Session, _ held: HeldSession) {
         save(session)
-        guard logs.hasPeers, let commits = shard.commits else { return }
+        guard logs.hasPeers else { return }
         held.uncommittedConnections += 1
-        commits.whenCommitted { _ in held.uncommittedConnections -= 1 }
+        committer.whenCommitted { _ in held.uncommittedConnections -= 1 }
     }
 
     func clientLeft(_ session: Session) {
@@ -141,12 +145,12 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         writer.append(
             .delete(
                 epoch: epoch, reason: UInt8(reason.rawValue), sentBelow: sentBelow,
-                reportsDrops: shard.rules.events.wantsDeliveryDropped))
+                reportsDrops: rules.events.wantsDeliveryDropped))
     }
 
     /// The log applies the rows of a QoS 2 message only under its session's epoch, so they must precede the command that ends it.
     private func storeRows(of held: HeldSession) {
-        if held.lastFlowNumber != 0, shard.rules.pending.storesRows { shard.rules.storeRows() }
+        if held.lastFlowNumber != 0, rules.pending.storesRows { rules.storeRows() }
     }
 
     private func release(_ session: Session) -> HeldSession? {
@@ -190,7 +194,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Tells the log of the clients that were accepted while it was unavailable, or while the node had no peers.
     func registerSessions() {
         guard hasUnregistered, writer.client.state.isSuperset(of: [.served, .hasPeers]) else { return }
-        let unregistered = shard.sessions.settled.filter { $0.registration == nil && $0.connection != nil }
+        let unregistered = table.settled.filter { $0.registration == nil && $0.connection != nil }
         hasUnregistered = !unregistered.isEmpty
         for session in unregistered {
             requests.register(session.clientID, owner: session.owner, connectedAt: session.connectedAt)
@@ -220,13 +224,13 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         }
         switch claim {
         case .new(let session): restore(session, epoch: epoch, image, record)
-        case .here(let session) where shard.sessions.isSettled(session):
+        case .here(let session) where table.isSettled(session):
             granted(epoch: epoch, image, record, beside: session)
         case .elsewhere(_, let owner), .departed(from: let owner):
-            shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.granted(epoch: epoch, image) }
+            outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.roles.holder.granted(epoch: epoch, image) }
         case .here, .missing:
             postponed.insert(epoch)
-            shard.scheduler.postpone { [unowned self] in
+            scheduler.postpone { [unowned self] in
                 if postponed.remove(epoch) != nil { granted(epoch: epoch, image) }
             }
         }
@@ -266,7 +270,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
 
     private func restore(_ session: Session, epoch: UInt64, _ image: SessionImage, _ record: SessionRecord?) {
         let held = hold(session, epoch: epoch)
-        shard.sessions.insert(session)
+        table.insert(session)
         if let record {
             record.restore(session, hasAccessControl: node.access != nil)
             session.connectedAt = max(1, image.status.connectedAt)
@@ -275,16 +279,16 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             presence.reportLost(record, of: session.clientID, epoch: epoch)
             if record.connection != nil || session.leftAt == 0 || image.status.shard != context.index { save(session) }
             if session.hasUnretainedWill { session.deadlinesWaitUntil = registrationEnd }
-            shard.sessions.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
+            table.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
         } else if image.status.isPersistent || !requests.isWaiting(session.clientID) {
-            shard.sessions.terminate(session, reason: .sessionEnded)
+            table.terminate(session, reason: .sessionEnded)
         } else {
             context.counters.sessionsCreated.add(1)
         }
         requests.resume(session.clientID)
         // Its clients were all refused.
-        if session.connectedAt == 0, shard.sessions.isSettled(session) {
-            shard.sessions.terminate(session, reason: .sessionEnded)
+        if session.connectedAt == 0, table.isSettled(session) {
+            table.terminate(session, reason: .sessionEnded)
         }
     }
 
@@ -308,7 +312,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
                 position: InflightEntry.noPosition)
         }
         session.inflight.beginResend()
-        relay.restore(queueOf: session)
+        for message in relay.take(queueOf: session) { sender.delivery.enqueue(message, in: session) }
     }
 
     // MARK: Losses
@@ -316,19 +320,19 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Another node has a connection of the client. The leader repeats this until the session is handed over.
     /// - Parameter isAccepted: that connection has been served for a while, so a will would follow its messages. [!MQTT-3.1.2-8]
     func wanted(epoch: UInt64, client: Bytes, by holder: Holder, isCleanStart: Bool, isAccepted: Bool) {
-        guard let session = sessions[epoch], shard.sessions.isSettled(session) else { return }
+        guard let session = sessions[epoch], table.isSettled(session) else { return }
         // The other connection may be the earlier one, which the log cannot tell yet.
         guard HeldSession.of(session)?.uncommittedConnections ?? 0 == 0 else { return }
         if session.connection?.delaysTakeover(timeout: Self.inputTimeout) == true {
-            return shard.scheduler.postpone { [unowned self, client = Array(client)] in
+            return scheduler.postpone { [unowned self, client = Array(client)] in
                 client.withUnsafeBytes {
                     wanted(epoch: epoch, client: $0, by: holder, isCleanStart: isCleanStart, isAccepted: isAccepted)
                 }
             }
         }
         if isAccepted, session.hasUnretainedWill { session.will = nil }
-        shard.sessions.closeForTakeover(session, isDiscarded: isCleanStart)
-        if isCleanStart { shard.sessions.terminate(session, reason: .cleanStart) }
+        table.closeForTakeover(session, isDiscarded: isCleanStart)
+        if isCleanStart { table.terminate(session, reason: .cleanStart) }
         guard !session.isTerminated else {
             return writer.append(.handOver(epoch: 0, client: Array(client), to: holder))
         }
@@ -345,7 +349,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// A session that is not handed over within a second is taken by force, so its flow's record cannot wait for its turn.
     private func flushBroadcasts(of owner: Int) {
         guard owner != context.index else { return writer.releaseBroadcasts(all: true) }
-        shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.flushBroadcasts(of: owner) }
+        outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.roles.holder.flushBroadcasts(of: owner) }
     }
 
     /// - Parameter client: unless it is empty, another connection has taken the session, and the machine remembers the loss
@@ -401,6 +405,6 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private func drop(_ session: Session) {
         _ = release(session)
         session.will = nil
-        shard.sessions.terminate(session, reason: .sessionReplaced)
+        table.terminate(session, reason: .sessionReplaced)
     }
 }

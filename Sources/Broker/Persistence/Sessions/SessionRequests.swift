@@ -25,23 +25,25 @@ final class SessionRequests: SessionGranting {
         init(_ attach: Attach, now: Int64) { (self.attach, since, nextAttempt) = (attach, now, now) }
     }
 
+    /// They retain this component. ``PersistenceRoles`` sets them before the first tick.
+    unowned(unsafe) var opener: SessionOpener!
+    unowned(unsafe) var table: SessionTable!
+
     private let logs: ShardLogs
     private let context: ShardContext
     private let writer: CommandWriter
     private let registry: ClientRegistry
     private let presence: PresenceOrder
+    private let scheduler: TaskScheduler
     private var requests: [ByteString: Request] = [:]
     private var isPolling = false
 
-    init(_ logs: ShardLogs, presence: PresenceOrder) {
-        self.logs = logs
-        self.presence = presence
+    init(_ logs: ShardLogs, presence: PresenceOrder, scheduler: TaskScheduler) {
+        (self.logs, self.presence, self.scheduler) = (logs, presence, scheduler)
         context = logs.context
         writer = logs.writer
         registry = logs.node.registry
     }
-
-    private var shard: Shard { logs.shard }
 
     func removeAll() { requests = [:] }
 
@@ -101,7 +103,7 @@ final class SessionRequests: SessionGranting {
     /// The session is on this node, or has just been deleted: its clients try again.
     func resume(_ clientID: String) {
         for (client, packet) in requests.removeValue(forKey: ByteString(clientID))?.waiting ?? [] {
-            shard.opener.open(for: client, packet: packet)
+            opener.open(for: client, packet: packet)
         }
     }
 
@@ -135,7 +137,7 @@ final class SessionRequests: SessionGranting {
             requests[key] = nil
             guard let (client, packet) = request.waiting.first else { return }
             if refusal == .otherUser { client.refuseSession(packet) } else { client.dropAsStale(packet) }
-            for (client, packet) in request.waiting.dropFirst() { shard.opener.open(for: client, packet: packet) }
+            for (client, packet) in request.waiting.dropFirst() { opener.open(for: client, packet: packet) }
         }
     }
 
@@ -149,12 +151,12 @@ final class SessionRequests: SessionGranting {
     func close(unregistered session: Session, _ refusal: Attach.Refusal) {
         session.will = nil
         defer { presence.discardEvents(of: session.clientID, connectedThrough: session.connectedAt) }
-        guard refusal == .otherUser else { return shard.sessions.closeForTakeover(session, isDiscarded: true) }
+        guard refusal == .otherUser else { return table.closeForTakeover(session, isDiscarded: true) }
         session.connection?.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
     }
 
     private func closeUnregistered(_ clientID: String, _ refusal: Attach.Refusal, connectedThrough time: Int64) {
-        guard let session = registry.find(clientID)?.session, shard.sessions.isSettled(session),
+        guard let session = registry.find(clientID)?.session, table.isSettled(session),
             session.registration == nil, session.connectedAt <= time
         else { return presence.discardEvents(of: clientID, connectedThrough: time) }
         close(unregistered: session, refusal)
@@ -163,11 +165,11 @@ final class SessionRequests: SessionGranting {
     private func schedulePoll() {
         guard !isPolling, !requests.isEmpty else { return }
         isPolling = true
-        shard.scheduler.postpone { [unowned self, due = context.now + 10] in poll(due: due) }
+        scheduler.postpone { [unowned self, due = context.now + 10] in poll(due: due) }
     }
 
     private func poll(due: Int64) {
-        guard context.now >= due else { return shard.scheduler.postpone { [unowned self] in poll(due: due) } }
+        guard context.now >= due else { return scheduler.postpone { [unowned self] in poll(due: due) } }
         isPolling = false
         for (key, request) in requests where requests[key] === request { advance(request, key) }
         schedulePoll()
@@ -201,7 +203,7 @@ final class SessionRequests: SessionGranting {
         requests[key] = nil
         for (client, packet) in request.waiting {
             if isClean(packet) {
-                shard.opener.open(for: client, packet: packet, mayCreate: true)
+                opener.open(for: client, packet: packet, mayCreate: true)
             } else {
                 client.refuse(.serverUnavailable, packet)
             }

@@ -3,14 +3,16 @@ import Sessions
 
 /// Sends persistent sessions' clients what the leader feeds, and reports their acknowledgements. Confined to its shard.
 final class SessionSender: QueueSending, AcknowledgementRecording {
-    private let logs: ShardLogs
+    /// It retains this component. ``PersistenceRoles`` sets it before the first tick.
+    unowned(unsafe) var delivery: Delivery!
+
     private let context: ShardContext
     private let writer: CommandWriter
+    private let events: RuleEvents
+    private let drops: DropReporter
 
-    init(_ logs: ShardLogs) {
-        self.logs = logs
-        context = logs.context
-        writer = logs.writer
+    init(_ logs: ShardLogs, events: RuleEvents, drops: DropReporter) {
+        (context, writer, self.events, self.drops) = (logs.context, logs.writer, events, drops)
     }
 
     /// Takes a fed message, unless it is for another connection or has been fed by an earlier leader.
@@ -20,7 +22,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
         guard connection == held.connection, position >= held.fedBelow, let client = session.writer else { return }
         held.fedBelow = position + 1
         if message.message.traits.isRetained {
-            logs.shard.delivery.noteFed(retained: message.message.header.id, to: session)
+            delivery.noteFed(retained: message.message.header.id, to: session)
         }
         if !held.skipped.isEmpty, held.skipped.remove(position) != nil { return }
         // A retained message that has not been queued yet must not follow a later message of its topic.
@@ -32,11 +34,11 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
             // A message that is sent as it is published is in time, even with an expiry interval of 0. [MQTT-3.3.2-5]
             let traits = message.message.traits
             transmit(
-                entry, session, held, client, on: logs.shard,
+                entry, session, held, client,
                 mayExpire: traits.expiresAt > traits.receivedAt || context.wall - traits.receivedAt > 500)
         } else {
             held.buffer.append(entry)
-            logs.shard.delivery.sendQueued(of: session)
+            delivery.sendQueued(of: session)
         }
     }
 
@@ -49,17 +51,17 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
     func sendQueued(of session: Session, to client: PacketWriter) {
         guard let held = HeldSession.of(session) else { return }
         // Each read of the reference retains it. [ADR-0016]
-        let shard: Shard = logs.shard
+        let delivery: Delivery = delivery
         while client.hasRoom(for: held.buffer.first?.message.message.byteCount ?? 1), !client.isClosed {
             if let retained = session.retainedBacklog.popUnacknowledged() {
-                shard.delivery.transmit(QueuedMessage(retained), session: session, writer: client)
+                delivery.transmit(QueuedMessage(retained), session: session, writer: client)
             } else if let entry = held.buffer.first, canSend(entry, session, client),
                 !precedes(session.queue.firstUnacknowledged, entry)
             {
                 held.buffer.removeFirst()
-                transmit(entry, session, held, client, on: shard, mayExpire: true)
+                transmit(entry, session, held, client, mayExpire: true)
             } else if let queued = session.queue.popFirstUnacknowledged() {
-                shard.delivery.transmit(queued, session: session, writer: client)
+                delivery.transmit(queued, session: session, writer: client)
             } else {
                 break
             }
@@ -86,7 +88,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
         )
         while room.messages > 0, room.bytes > 0, let retained = session.retainedBacklog.popOther() {
             guard retained.message.traits.expiresAt > context.wall else {
-                logs.shard.drops.dropped(QueuedMessage(retained), session: session, reason: .expired)
+                drops.dropped(QueuedMessage(retained), session: session, reason: .expired)
                 continue
             }
             writer.append(encoding: { StoredMessageCodec.append(retained.message.view, to: $0) }) {
@@ -99,7 +101,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
     }
 
     private func transmit(
-        _ entry: HeldSession.Entry, _ session: Session, _ held: HeldSession, _ client: PacketWriter, on shard: Shard,
+        _ entry: HeldSession.Entry, _ session: Session, _ held: HeldSession, _ client: PacketWriter,
         mayExpire: Bool
     ) {
         let (queued, position, identifier) = (
@@ -110,7 +112,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
         // A message that may have been sent does not expire. [MQTT-4.3.3-7]
         guard isDuplicate || !mayExpire || queued.message.traits.expiresAt > context.wall else {
             acknowledged(position, of: held)
-            return shard.drops.dropped(queued, session: session, reason: .expired)
+            return drops.dropped(queued, session: session, reason: .expired)
         }
         defer { withExtendedLifetime(queued.message) {} }
         let view = queued.message.view
@@ -121,18 +123,18 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
                 identifiers: queued.identifiers)
         else {
             acknowledged(position, of: held)
-            return shard.drops.dropped(queued, session: session, reason: .tooLarge)
+            return drops.dropped(queued, session: session, reason: .tooLarge)
         }
         held.sentBelow = max(held.sentBelow, position + 1)
         session.inflight.add(
             queued.message, qos: queued.qos, isRetained: queued.isRetained, identifiers: queued.identifiers,
             identifier: identifier, position: position)
         session.statistics.delivered += 1
-        shard.context.countedTopics?.find(view.topic)?.countDelivered(qos: queued.qos)
-        guard shard.rules.events.wantsDelivered else { return }
+        context.countedTopics?.find(view.topic)?.countDelivered(qos: queued.qos)
+        guard events.wantsDelivered else { return }
         let traits = DeliveryTraits(
             qos: queued.qos, isRetained: queued.isRetained, identifier: queued.identifiers.first)
-        shard.rules.events.messageDelivered(view, as: traits, session: session)
+        events.messageDelivered(view, as: traits, session: session)
     }
 
     func acknowledged(_ position: UInt64, of held: HeldSession) {

@@ -33,15 +33,16 @@ final class SharedBacklogMover: SharedBacklogMoving {
     private let logs: ShardLogs
     private let holder: SessionHolder
     private let committer: TickCommitter
+    private let groups: SharedGroupDispatcher
+    private let drops: DropReporter
     private let context: ShardContext
     /// By epoch.
     private var passes: [UInt64: Pass] = [:]
     private var lastToken: UInt64 = 0
 
-    init(_ logs: ShardLogs, holder: SessionHolder, committer: TickCommitter) {
-        self.logs = logs
-        self.holder = holder
-        self.committer = committer
+    init(_ roles: PersistenceRoles, groups: SharedGroupDispatcher, drops: DropReporter) {
+        (logs, holder, committer) = (roles.logs, roles.holder, roles.committer)
+        (self.groups, self.drops) = (groups, drops)
         context = logs.context
     }
 
@@ -101,11 +102,11 @@ final class SharedBacklogMover: SharedBacklogMoving {
         if position < pass.held.sentBelow { pass.held.resend.removeAll { $0.position == position } }
         logs.writer.append(.acknowledge(epoch: epoch, position..<position + 1))
         guard fed.message.traits.expiresAt > context.wall else {
-            return logs.shard.drops.dropped(fed.queued(note), session: pass.session, reason: .expired)
+            return drops.dropped(fed.queued(note), session: pass.session, reason: .expired)
         }
         // If another node has taken the session meanwhile, neither command counts.
         logs.writer.flowEpoch = epoch
-        logs.shard.groups.redispatch(fed.message, to: group)
+        groups.redispatch(fed.message, to: group)
         logs.writer.flowEpoch = 0
     }
 
