@@ -37,11 +37,9 @@ struct JSONParsingTests {
         #expect((JSONValue(Array(text.utf8)) != .none) == (depth == 512))
     }
 
-    @Test(
-        arguments: [String.Encoding.utf8, .utf16BigEndian, .utf16LittleEndian, .utf32BigEndian, .utf32LittleEndian],
-        ["", "\u{FEFF}"])
-    func `the encoding is detected`(encoding: String.Encoding, mark: String) throws {
+    @Test(arguments: [String.Encoding.utf8, .utf16BigEndian, .utf16LittleEndian, .utf32BigEndian], ["", "\u{FEFF}"])
+    func `only UTF-8 is read, with or without a byte order mark`(encoding: String.Encoding, mark: String) throws {
         let bytes = try #require((mark + #"["é"]"#).data(using: encoding))
-        #expect(JSONValue(Array(bytes)) == .array([.string("é")]))
+        #expect((JSONValue(Array(bytes)) == .array([.string("é")])) == (encoding == .utf8))
     }
 }

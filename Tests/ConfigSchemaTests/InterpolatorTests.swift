@@ -2,10 +2,14 @@ import ConfigSchema
 import Testing
 
 struct InterpolatorTests {
+    private static let files: [String: [UInt8]] = [
+        "/run/secrets/x": Array("s3cret\n".utf8), "/notepad": Array("\u{FEFF}s3cret\r\n".utf8),
+        "/powershell": [0xFF, 0xFE, 0x73, 0, 0x0D, 0, 0x0A, 0], "/latin": [0x73, 0xE9],
+    ]
     private let interpolator = Interpolator(
         environment: Environment(
             variables: ["HOST": "h.example", "SIZE": "12", "EMPTY": "", "TRICK": "${env:HOST}"],
-            readFile: { $0 == "/run/secrets/x" ? Array("s3cret\n".utf8) : nil }),
+            readFile: { Self.files[$0] }),
         variables: ["site": "A"], node: ["name": "n@h", "host": "h"])
 
     private func resolve(_ yaml: String) -> (node: YAMLNode?, problems: [String]) {
@@ -19,6 +23,7 @@ struct InterpolatorTests {
         ("${env:EMPTY:-f}", "f"),
         ("${env:EMPTY}", ""), ("${env:NO:-http://127.0.0.1:5000}", "http://127.0.0.1:5000"), ("${env:NO:-}", ""),
         ("${env:NO:-${env:HOST}}", "h.example"), ("${file:/run/secrets/x}", "s3cret"),
+        ("${file:/notepad}", "s3cret"), ("${file:/powershell}", "s"),
         ("${var:site}/${node:name}/${node:host}", "A/n@h/h"),
         // A value is not looked at again: what stands in the environment cannot reach further.
         ("${env:TRICK}", "${env:HOST}"),
@@ -40,6 +45,13 @@ struct InterpolatorTests {
                 "2:9+11 ENV001 the environment variable HOTS is not set",
                 "2:21+11 ENV002 the file /no cannot be read",
                 "5:6+10 ENV001 var:sit is not defined",
+            ])
+    }
+
+    @Test func `a file that is not text is refused, also with a fallback`() {
+        #expect(
+            resolve("${file:/latin:-x}").problems == [
+                "1:1+17 ENV002 the file /latin cannot be read: line 1 is not UTF-8 text; save the file as UTF-8"
             ])
     }
 

@@ -114,14 +114,13 @@ struct YAMLParserTests {
         let result = YAMLParser.parse(source)
         #expect(
             result.problems.map(\.headline) == [
-                "t.yaml:1:5: error YAML006: the byte 0xC3 is not UTF-8; save the file as UTF-8"
+                "t.yaml:1:5: error YAML006: this line is not UTF-8 text; save the file as UTF-8"
             ])
-        let wide = YAMLParser.parse(SourceFile(name: "t.yaml", bytes: [0xFF, 0xFE, 0x61, 0x00]))
-        #expect(wide.problems.first?.hint == "the file is UTF-16: save it as UTF-8")
     }
 
-    @Test func `a byte order mark is skipped`() {
-        let source = SourceFile(name: "t.yaml", bytes: [0xEF, 0xBB, 0xBF] + Array("a: 1".utf8))
+    @Test(arguments: [Array("\u{FEFF}a: 1".utf8), [0xFF, 0xFE, 0x61, 0, 0x3A, 0, 0x20, 0, 0x31, 0]])
+    func `a byte order mark names the encoding and is skipped`(bytes: [UInt8]) {
+        let source = SourceFile(name: "t.yaml", bytes: bytes)
         let result = YAMLParser.parse(source)
         #expect(result.documents.first?["a"]?.start == place(1, 4))
     }

@@ -71,8 +71,8 @@ import Testing
         #expect(try decode([8, 1, 0x28, 2, 0x30, 3], as: "M", in: compile(text)) == #"{"[p.a]":2,"a":1,"b":3}"#)
     }
 
-    @Test func `a column counts characters, after a byte order mark and with CRLF`() {
-        let text = "\u{FEFF}" + Self.proto3 + "// 电池\r\nmessage M {\r\n\t/* 电 */ Foo a = 1;\r\n}"
+    @Test func `a column counts characters, also with CRLF`() {
+        let text = Self.proto3 + "// 电池\r\nmessage M {\r\n\t/* 电 */ Foo a = 1;\r\n}"
         #expect(problem(text) == #"main.proto:4:10: "Foo" is not defined"#)
     }
 

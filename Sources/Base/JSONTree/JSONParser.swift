@@ -1,8 +1,9 @@
 /// Reads UTF-8 JSON [RFC 8259] into a ``JSONValue``. It also accepts a comma after the last item or member, and of two
 /// members with one name the later one counts.
 ///
-/// `JSONDecoder` is no alternative: it throws and discards an error for each type that a value does not have, and it
-/// traps on some invalid bytes.
+/// `JSONDecoder` cannot replace it. That decoder keeps the first of two such members, which RFC 7519 §4 forbids for a
+/// token. It also builds an error with the whole path for each type that a value does not have, so that 3 KB of deeply
+/// nested arrays, which any client can send as a token, take seconds.
 struct JSONParser {
     private static let maxDepth = 512
 

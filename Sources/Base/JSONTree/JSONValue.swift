@@ -13,9 +13,10 @@ package indirect enum JSONValue: Sendable, Equatable {
     /// Null for nil.
     package init(text: String?) { self = text.map(JSONValue.string) ?? .null }
 
-    /// Nil unless the bytes are JSON, nested at most 512 levels deep.
+    /// Returns nil unless the bytes are JSON in UTF-8, nested at most 512 levels deep. A byte order mark is ignored, as
+    /// some HTTP clients and servers send one. [RFC 8259 §8.1]
     package init?(_ bytes: [UInt8]) {
-        guard let value = JSONEncodingDetection.utf8(bytes).flatMap(JSONParser.parse) else { return nil }
+        guard let value = JSONParser.parse(bytes.trimmingPrefix([0xEF, 0xBB, 0xBF])) else { return nil }
         self = value
     }
 

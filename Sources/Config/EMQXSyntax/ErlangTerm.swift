@@ -11,6 +11,7 @@ package enum ErlangTerm: Equatable {
 
     /// The terms of a file, each of which ends with a full stop.
     package static func parse(_ source: SourceFile) throws -> [(term: ErlangTerm, place: Place)] {
+        if let problem = source.encodingProblem { throw ImportFailure(problem) }
         var reader = Reader(cursor: TextCursor(source))
         var terms: [(ErlangTerm, Place)] = []
         reader.skipSpace()
@@ -90,7 +91,7 @@ private struct Reader {
         let quote = cursor.takeByte()
         var content: [UInt8] = []
         while let byte = cursor.takeByte() {
-            if byte == quote { return try cursor.decode(content, from: start) }
+            if byte == quote { return String(decoding: content, as: UTF8.self) }
             if byte == UInt8(ascii: "\\") { content += try escape() } else { content.append(byte) }
         }
         throw cursor.failure("the string is not terminated", hint: "add the closing quote", at: start)

@@ -18,7 +18,7 @@ extension TextCursor {
         offset += 1
         var content: [UInt8] = []
         while let byte = takeByte(), byte != 0x0A, byte != 0x0D {
-            if byte == UInt8(ascii: "\"") { return try decode(content, from: start) }
+            if byte == UInt8(ascii: "\"") { return String(decoding: content, as: UTF8.self) }
             if byte == UInt8(ascii: "\\") { content += try escape().utf8 } else { content.append(byte) }
         }
         throw failure(
@@ -63,13 +63,13 @@ extension TextCursor {
             content.append(byte)
         }
         offset += 3
-        guard isIndented else { return try decode(content, from: start) }
+        guard isIndented else { return String(decoding: content, as: UTF8.self) }
         if content.last == UInt8(ascii: "~") { content.removeLast() }
         let lines = content.split(separator: 0x0A, omittingEmptySubsequences: false)
         let indents = lines.map { line in line.prefix { $0 == 0x20 }.count }
         let filled = zip(lines, indents).filter { line, indent in line.dropFirst(indent).contains { $0 != 0x0D } }
         let common = filled.map(\.1).min() ?? 0
         let trimmed = zip(lines, indents).map { line, indent in line.dropFirst(min(indent, common)) }
-        return try decode(Array(trimmed.joined(separator: [0x0A])), from: start)
+        return String(decoding: Array(trimmed.joined(separator: [0x0A])), as: UTF8.self)
     }
 }

@@ -27,20 +27,15 @@ package struct InputFile {
     /// With its last slash; empty for the working directory.
     package var folder: String { path.lastIndex(of: "/").map { String(path[...$0]) } ?? "" }
 
-    /// The content in UTF-8. Windows PowerShell redirects output as UTF-16 with a byte order mark.
     package func text() throws -> SourceFile {
         guard bytes.count <= InputBudget.maxFileBytes else {
             throw ImportFailure(.inputLimit, "the file is larger than 16 MiB", hint: "split it", file: path)
         }
-        let isLittleEndian = bytes.starts(with: [0xFF, 0xFE])
-        guard isLittleEndian || bytes.starts(with: [0xFE, 0xFF]) else { return SourceFile(name: path, bytes: bytes) }
-        let units = stride(from: 1, to: bytes.count, by: 2).map { index in
-            let unit = UInt16(bytes[index - 1]) << 8 | UInt16(bytes[index])
-            return isLittleEndian ? unit.byteSwapped : unit
+        let source = SourceFile(name: path, bytes: bytes)
+        if var problem = source.encodingProblem {
+            problem.code = .malformedInput
+            throw ImportFailure(problem)
         }
-        guard bytes.count.isMultiple(of: 2), let text = String(validating: units, as: UTF16.self) else {
-            throw ImportFailure(.malformedInput, "the file is invalid UTF-16", hint: "save it as UTF-8", file: path)
-        }
-        return SourceFile(name: path, text: text)
+        return source
     }
 }

@@ -73,14 +73,6 @@ struct TextCursor {
         let found = isVisible ? "'\(next)'" : "the byte 0x\(String(next.value, radix: 16, uppercase: true))"
         return failure("expected \(wanted), not \(found)", hint: hint)
     }
-
-    /// The content of the string that begins at `start`.
-    func decode(_ content: [UInt8], from start: Int) throws -> String {
-        guard let text = String(validating: content, as: UTF8.self) else {
-            throw failure("the string is not UTF-8", hint: "save the file as UTF-8", at: start)
-        }
-        return text
-    }
 }
 
 extension Unicode.Scalar {

@@ -4,13 +4,6 @@ package import ConfigSchema
 package enum TableFields {
     enum ColumnType: String, Sendable, CaseIterable { case string, int, float, bool }
 
-    /// By their names in iconv.
-    enum Encoding: String, Sendable, CaseIterable {
-        case utf8 = "utf-8"
-        case gbk, gb18030, big5
-        case windows1252 = "windows-1252"
-    }
-
     static let maxRows = 1_000_000
 
     static let key = Field(
@@ -22,7 +15,7 @@ package enum TableFields {
         "types", .map(FieldType<ColumnType>.choice), default: [], hotReload: true,
         doc: "The type of each column: string, int, float or bool. Other CSV columns are strings.")
     static let encoding = Field(
-        "encoding", FieldType<Encoding>.choice, default: .utf8, hotReload: true,
+        "encoding", FieldType<TextDecoding.Encoding>.choice, default: .utf8, hotReload: true,
         doc: "The encoding of a CSV file without a byte order mark.")
 
     package static let all = FieldSet("tables", [key, file, rows, types, encoding]) { values, context in

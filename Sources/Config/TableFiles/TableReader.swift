@@ -50,24 +50,22 @@ package struct TableReader {
     // MARK: CSV
 
     package func read(csv bytes: [UInt8], at path: String) throws(Refusal) -> LookupTable {
-        var text: TextFile?
+        let text: TextFile
+        do { text = try TextFile(bytes, declared: values[TableFields.encoding]) } catch {
+            throw Refusal(
+                problem: ConfigProblem(
+                    .badTable, "table \(name): \(error)",
+                    hint: "or name its encoding: `encoding: gbk` for Chinese Windows, windows-1252 for Western Windows",
+                    in: SourceFile(name: path, bytes: []), at: error.position, showsSource: false))
+        }
         func refusal(_ failure: TextFailure) -> Refusal {
             Refusal(
                 problem: ConfigProblem(
-                    .badTable, "table \(name): \(failure.reason)",
-                    hint: failure.isEncoding
-                        ? "or name its encoding: `encoding: gbk` for Chinese Windows, windows-1252 for Western Windows"
-                        : nil,
-                    in: SourceFile(name: path, bytes: text?.bytes ?? []),
-                    at: SourcePosition(line: failure.line, column: 1),
-                    showsSource: text != nil))
+                    .badTable, "table \(name): \(failure.reason)", in: SourceFile(name: path, bytes: text.bytes),
+                    at: SourcePosition(line: failure.line, column: 1)))
         }
         var csv: CSVTable
-        do throws(TextFailure) {
-            let decoded = try TextFile(try CSVTable.decoded(bytes, from: values[TableFields.encoding]))
-            text = decoded
-            csv = try CSVTable(decoded, key: key)
-        } catch { throw refusal(error) }
+        do { csv = try CSVTable(text, key: key) } catch { throw refusal(error) }
         try checkTypes(in: csv.columns)
         do throws(TextFailure) { return try read(rows: &csv) } catch { throw refusal(error) }
     }

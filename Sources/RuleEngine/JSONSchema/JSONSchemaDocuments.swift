@@ -34,12 +34,11 @@ struct JSONSchemaDocuments {
     }
 
     private static func decode(_ text: [UInt8], _ path: String, _ arena: Arena) throws -> Value {
-        let start = text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0
-        let copy = try text[start...].withUnsafeBytes { try arena.string(copying: $0) }
+        let copy = try text.withUnsafeBytes { try arena.string(copying: $0) }
         do {
             return try JSON.decode(copy.bytes, in: arena)
         } catch .decodeJSON(let offset) {
-            throw Problem(file: path, pointer: [], offset: start + offset, message: "the schema is not JSON")
+            throw Problem(file: path, pointer: [], offset: offset, message: "the schema is not JSON")
         } catch .depthLimit {
             throw Problem(
                 file: path, pointer: [], message: "the schema is nested deeper than \(JSON.maximumDepth) levels",

@@ -18,9 +18,8 @@ extension Rules {
                     + "Next: specify their folder; to remove all rules, apply a file with only `version: 1`")
             throw ExitCode(1)
         }
-        // What is no text would arrive as another one.
-        let problems = sources.filter { String(validating: $0.bytes, as: UTF8.self) == nil }
-            .flatMap { YAMLParser.parse($0).problems }
+        // The request carries strings, which would replace invalid bytes.
+        let problems = sources.compactMap(\.encodingProblem)
         guard problems.isEmpty else {
             Problems.print(problems)
             throw ExitCode(1)

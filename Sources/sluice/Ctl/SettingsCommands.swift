@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigSchema
 import Control
 import JSONTree
 
@@ -54,7 +55,9 @@ struct SettingsCommands: ParsableCommand {
             guard !merge || !replace else {
                 throw ControlError(.invalid, "usage: sluice ctl conf load [--merge|--replace] <File>")
             }
-            let text = String(decoding: try Input.file(file, failure: .notFound), as: UTF8.self)
+            let source = SourceFile(name: file, bytes: try Input.file(file, failure: .notFound))
+            if let problem = source.encodingProblem { throw ControlError(.rejected, problem.headline) }
+            let text = String(decoding: source.bytes, as: UTF8.self)
             try node.show(SettingsOperations.load, .init(name: file, text: text, replace: replace)) {
                 lines($0).isEmpty ? "\(file) has no keys: nothing was changed.\n" : lines($0)
             }

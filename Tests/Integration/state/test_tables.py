@@ -33,7 +33,7 @@ def tried(folder, content: bytes, name: str = "devices.csv", **options):
         (CLEAN.replace("007", '="007"').replace("id,", " id ,").encode(), {}),
         (CLEAN.replace(",", "\t").replace("\t N", ", N").encode("utf-16"), {}),
         (CLEAN.encode("gbk"), {"encoding": "gbk"}),
-        (CLEAN.encode(), {"encoding": "gbk"}),
+        (CLEAN.encode("utf-8-sig"), {"encoding": "gbk"}),
         (SEMICOLONS.replace(";", "\t").encode("utf-16"), {}),
         ('"Row\nno.",id,site,max_temp\n,007,北京,80.5\n,12,"Oslo, N",\n'.encode(), {}),
         ("- {id: 007, site: 北京, max_temp: 80.5}\n- {id: 12, site: 'Oslo, N'}".encode(), {"name": "devices.yaml"}),
@@ -49,6 +49,7 @@ def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
     "content, place, cause",
     [
         (CLEAN.encode("gbk"), "devices.csv:2", "encoding: gbk"),
+        (CLEAN.encode("utf-16-le"), "devices.csv:1", "UTF-16 without a byte order mark"),
         (b"PK\x03\x04", "devices.csv:1", "workbook"),
         (b"", "devices.csv:1", "the file is empty"),
         (CLEAN.replace("id,", "name,").encode(), "devices.csv:1", "line 1 has name, site, max_temp"),
@@ -95,9 +96,10 @@ def test_a_number_is_read_as_spreadsheets_write_it_unless_it_is_ambiguous(tmp_pa
         assert json.loads(result.stdout)["a"]["n"] == value
 
 
-def test_gbk_that_is_also_valid_utf8_is_read_as_declared(tmp_path):
-    result = tried(tmp_path, CLEAN.replace("北京", "一楼").encode("gbk"), encoding="gbk")
-    assert json.loads(result.stdout)["a"]["site"] == "一楼"
+@pytest.mark.parametrize("site, encoding", [("一楼", "gbk"), ("鍖椾含", "gbk"), ("Ã©", "windows-1252")])
+def test_text_that_is_also_valid_utf8_is_read_as_declared(tmp_path, site, encoding):
+    result = tried(tmp_path, CLEAN.replace("北京", site).encode(encoding), encoding=encoding)
+    assert json.loads(result.stdout)["a"]["site"] == site
 
 
 def test_a_table_is_reloaded_and_a_bad_edit_keeps_the_old_rows(sluice, client):

@@ -28,7 +28,7 @@ enum AccessFingerprints {
             for (index, entry) in entries.enumerated() {
                 let earlier = entries[..<index].count { $0.id == entry.id }
                 texts["\(key) (\(entry.id)\(earlier == 0 ? "" : " \(earlier + 1)"))"] =
-                    readsFiles ? entry.text { FileReading.bytes(ofFile: $0, limit: 1 << 30) } : entry.text
+                    readsFiles ? entry.text { try? SecretFile.read($0) } : entry.text
             }
         }
         let chains = control.comparedChains

@@ -8,21 +8,19 @@ package enum FileReplacement {
         package let description: String
     }
 
-    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-
-    /// Blocks on the file system. Keeps the file's mode and owner, its byte order mark, and a link that leads to it.
+    /// Blocks on the file system. Keeps the file's mode and owner, and a link that leads to it. A file with any byte order
+    /// mark is written as UTF-8 with a mark.
     ///
-    /// - Parameter old: what the file must still hold, without its byte order mark; nil does not look.
+    /// - Parameter old: the text that the file must still hold; nil skips that check.
     package static func write(_ bytes: [UInt8], to path: String, replacing old: [UInt8]? = nil) throws(Failure) {
         let target = resolved(path)
         var bytes = bytes
         if let old {
             let current = FileReading.bytes(ofFile: target) ?? []
-            let hasMark = current.starts(with: byteOrderMark)
-            guard (hasMark ? Array(current.dropFirst(3)) : current) == old else {
+            guard SourceFile(name: path, bytes: current).bytes == old else {
                 throw Failure(description: "\(path) was changed concurrently; nothing was written to it")
             }
-            if hasMark { bytes = byteOrderMark + bytes }
+            if current != old { bytes = TextDecoding.byteOrderMark + bytes }
         }
         var status = stat()
         let mode = stat(target, &status) == 0 ? status.st_mode & 0o7777 : nil

@@ -14,7 +14,6 @@ constexpr int max_nesting = 30;
 constexpr size_t max_name_bytes = 500;
 constexpr int max_fields = 4096;
 constexpr size_t max_comparisons = 2'000'000;
-constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
 
 using Tokenizer = pb::io::Tokenizer;
 
@@ -55,18 +54,12 @@ int characters_before(Place place, std::string_view text) {
 }  // namespace
 
 Source::Source(std::string path, std::string_view text, Session &session)
-    : path_(std::move(path)), text_(text), session_(session) {
-    if (text_.substr(0, byte_order_mark.size()) == byte_order_mark) text_.remove_prefix(byte_order_mark.size());
-}
+    : path_(std::move(path)), text_(text), session_(session) {}
 
 bool Source::scan() {
     session_.bytes += text_.size();
     if (session_.bytes > max_schema_bytes) {
         report({}, "the schema's files exceed the limit of 2 MiB in total; remove the types that no payload uses");
-        return false;
-    }
-    if (text_.substr(0, 2) == "\xFF\xFE" || text_.substr(0, 2) == "\xFE\xFF") {
-        report({}, "the file is UTF-16; save it as UTF-8");
         return false;
     }
     pb::io::ArrayInputStream input(text_.data(), static_cast<int>(text_.size()));

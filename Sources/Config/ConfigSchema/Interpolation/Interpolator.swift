@@ -159,7 +159,12 @@ package struct Interpolator: Sendable {
             if output.errors.count < Self.maxProblems { output.errors.append(error) }
             return
         }
-        var value = expansion.isExceeded ? "" : value(reference)
+        var value: String?
+        do { value = expansion.isExceeded ? "" : try self.value(reference) } catch {
+            guard output.errors.count < Self.maxProblems else { return }
+            let message = "the file \(reference.name) cannot be read: \(error)"
+            return output.errors.append(place(reference, base, node, .unreadableFile, message, nil))
+        }
         if value == nil, reference.kind == "secret", reference.fallback == nil {
             value = secretSource.placeholder(beginning: output.bytes.isEmpty ? output.key : nil)
         }
@@ -200,20 +205,20 @@ package struct Interpolator: Sendable {
     }
 
     /// The value; nil when there is none, or an empty one and a fallback.
-    private func value(_ reference: Reference) -> String? {
+    private func value(_ reference: Reference) throws -> String? {
         let value: String?
         switch reference.kind {
         case "env": value = environment.variables[reference.name]
         case "secret": value = secretSource.values[reference.name]
         case "var": value = variables[reference.name]
         case "node": value = node[reference.name]
-        default: value = environment.readFile(reference.name).map(Self.withoutFinalNewline)
+        default: value = try environment.readFile(reference.name).map(Self.withoutFinalNewline)
         }
         return value?.isEmpty == true && reference.fallback != nil ? nil : value
     }
 
-    private static func withoutFinalNewline(_ bytes: [UInt8]) -> String {
-        var bytes = bytes
+    private static func withoutFinalNewline(_ file: [UInt8]) throws -> String {
+        var bytes = try TextDecoding.utf8(file)
         if bytes.last == 0x0A { bytes.removeLast() }
         if bytes.last == 0x0D { bytes.removeLast() }
         return String(decoding: bytes, as: UTF8.self)

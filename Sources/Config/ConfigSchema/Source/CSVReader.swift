@@ -15,8 +15,8 @@ package struct CSVReader {
         package let cells: [Cell]
     }
 
-    private var rest: ArraySlice<UInt8>
-    private let separator: UInt8
+    var rest: ArraySlice<UInt8>
+    package let separator: UInt8
     private var line: Int
 
     private static let quote = UInt8(ascii: "\"")
@@ -24,7 +24,7 @@ package struct CSVReader {
     private static let lineFeed = UInt8(ascii: "\n")
 
     /// - Parameter line: the number of the text's first line.
-    package init(_ text: ArraySlice<UInt8>, separator: UInt8, line: Int) {
+    init(_ text: ArraySlice<UInt8>, separator: UInt8, line: Int) {
         rest = text
         self.separator = separator
         self.line = line
@@ -43,12 +43,6 @@ package struct CSVReader {
     /// Whether a text looks like a long number that a spreadsheet has rounded, such as `8.61E+14`.
     package static func isScientific(_ text: String) -> Bool {
         text.utf8.contains(UInt8(ascii: "+")) && text.wholeMatch(of: /[0-9][.,][0-9]+E\+[0-9]+/) != nil
-    }
-
-    /// The cells of one line; empty if it is not CSV by itself, such as a title with a stray quote.
-    package static func cells(of line: TextFile.Line, separator: UInt8) -> [Cell] {
-        var reader = CSVReader(line.bytes, separator: separator, line: line.number)
-        do throws(TextFailure) { return try reader.next()?.cells ?? [] } catch { return [] }
     }
 
     /// Stops before the separator or line feed that ends the cell.

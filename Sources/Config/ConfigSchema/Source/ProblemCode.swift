@@ -16,7 +16,7 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let alias = ProblemCode("YAML004")
     /// A mapping stands where a text is wanted, and the like.
     package static let wrongType = ProblemCode("YAML005")
-    /// Bytes that are not UTF-8, or characters YAML does not allow.
+    /// Bytes that are not text, or characters YAML does not allow.
     package static let encoding = ProblemCode("YAML006")
     /// The text is larger or deeper than what is read.
     package static let limit = ProblemCode("YAML007")
@@ -127,7 +127,7 @@ extension ProblemCode {
         (.tab, "A line is indented with a tab."),
         (.alias, "An alias is undefined, or aliases expand beyond the limit."),
         (.wrongType, "A value has the wrong type, such as a mapping where a string is expected."),
-        (.encoding, "Bytes that are not UTF-8, or characters YAML does not allow."),
+        (.encoding, "Bytes that are not text, or characters YAML does not allow."),
         (.limit, "The text exceeds the size or nesting limit."),
         (.tag, "An unsupported tag."),
         (.tooManyProblems, "There are more problems than a report lists."),

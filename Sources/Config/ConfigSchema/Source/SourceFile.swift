@@ -20,8 +20,9 @@ package struct SourcePosition: Sendable, Hashable, Comparable, CustomStringConve
 package final class SourceFile: Sendable {
     /// What messages call it: a path, or the name of an environment variable.
     package let name: String
-    /// The text without a byte order mark.
+    /// The text as UTF-8 without a byte order mark, or the original bytes if there is an ``encodingProblem``.
     package let bytes: [UInt8]
+    private let decodingFailure: TextDecoding.Failure?
     /// True when the text is the value of an environment variable rather than a file.
     package let isVariable: Bool
 
@@ -45,7 +46,9 @@ package final class SourceFile: Sendable {
     package init(name: String, bytes: [UInt8], isVariable: Bool = false) {
         self.name = name
         self.isVariable = isVariable
-        let text = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes[3...]) : bytes
+        var (text, failure) = (bytes, TextDecoding.Failure?.none)
+        do { text = try TextDecoding.utf8(bytes) } catch { failure = error }
+        decodingFailure = failure
         self.bytes = text
         var starts = [0]
         var scalars = [0]
@@ -67,6 +70,15 @@ package final class SourceFile: Sendable {
 
     package convenience init(name: String, text: String, isVariable: Bool = false) {
         self.init(name: name, bytes: Array(text.utf8), isVariable: isVariable)
+    }
+
+    /// A parser must report this problem instead of reading ``bytes``.
+    package var encodingProblem: ConfigProblem? {
+        decodingFailure.map {
+            ConfigProblem(
+                .encoding, "this line \($0.cause)", hint: "save the file as UTF-8", in: self, at: $0.position,
+                showsSource: false)
+        }
     }
 
     package var lineCount: Int { lineStarts.count }

@@ -118,8 +118,11 @@ struct SchemaCollector {
             if error.code == ENOENT || error.code == ENOTDIR { return nil }
             throw error.code == EFBIG ? tooLarge : unreadable(path, error.description)
         }
-        // Like protoc, this takes comments in any encoding.
-        let bytes = (try? TextFile(saved))?.bytes ?? saved
+        var bytes = saved
+        do { bytes = try TextFile(saved).bytes } catch {
+            // The compiler reads a .proto file as bytes, so that its comments may have any encoding, as in protoc.
+            guard language == .protobuf, !saved.contains(0) else { throw unreadable(path, error.description) }
+        }
         guard bytes.count <= bytesLeft else { throw tooLarge }
         bytesLeft -= bytes.count
         contents[path] = bytes

@@ -19,7 +19,7 @@ struct SchemaText {
     private let origin: Origin
 
     init(inline node: YAMLNode) {
-        bytes = Array((node.text ?? node.json).utf8)
+        bytes = SourceFile(name: "", text: node.text ?? node.json).bytes
         origin = node.text == nil ? .tree(node) : .scalar(node)
     }
 

@@ -1,3 +1,6 @@
+import Buffers
+import ConfigSchema
+
 /// The file of `api_key.bootstrap_file`: lines of `key:secret[:role]`. Blank lines and those that begin with `#` are skipped.
 package enum APIKeyFile {
     /// It is valid on the nodes that have the file.
@@ -15,13 +18,13 @@ package enum APIKeyFile {
     ///   - now: seconds since 1970.
     package static func parse(_ bytes: [UInt8], path: String, now: Int64) throws(AccessFailure) -> [Key] {
         guard bytes.count <= maxBytes else { throw AccessFailure("\(path) is larger than 1 MiB") }
-        guard let text = String(validating: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self), !bytes.contains(0)
-        else { throw AccessFailure("api_key.bootstrap_file: \(path) is not UTF-8; save it as UTF-8") }
+        let text: TextFile
+        do { text = try TextFile(bytes) } catch { throw AccessFailure("api_key.bootstrap_file: \(path): \(error)") }
         var keys: [Key] = []
-        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            let parts = line.split(separator: ":", omittingEmptySubsequences: false).map(trimmed)
+        for line in text.lines {
+            let parts = line.text.split(separator: ":", omittingEmptySubsequences: false).map { String($0.trimmingWhitespace) }
             guard parts != [""], !parts[0].hasPrefix("#") else { continue }
-            let origin = "\(path):\(index + 1)"
+            let origin = "\(path):\(line.number)"
             guard (2...3).contains(parts.count), !parts.contains(""),
                 let role = parts.count == 3 ? Role(rawValue: parts[2].lowercased()) : .administrator
             else {
@@ -37,12 +40,8 @@ package enum APIKeyFile {
             let (account, _) = Account.apiKey(
                 "from_bootstrap_file_\(parts[0])", credentials: (parts[0], parts[1]), role: role, description: origin,
                 now: now)
-            keys.append(Key(account: account, origin: origin, line: index + 1))
+            keys.append(Key(account: account, origin: origin, line: line.number))
         }
         return keys
-    }
-
-    private static func trimmed(_ text: Substring) -> String {
-        String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
     }
 }

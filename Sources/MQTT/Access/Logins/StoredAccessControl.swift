@@ -1,3 +1,4 @@
+import ConfigSchema
 import Glibc
 import JSONTree
 
@@ -14,6 +15,8 @@ package struct StoredAccessControl {
     package init(_ settings: AccessSettings, dataDirectory: String, readFile: @escaping (String) -> [UInt8]?) {
         self.settings = settings
         self.dataDirectory = dataDirectory
+        // The tables report a file that is not text when the node opens them.
+        let readFile = { (path: String) in readFile(path).map { (try? TextDecoding.utf8($0)) ?? $0 } }
         self.readFile = readFile
         let path = dataDirectory + "/" + ChainTable.fileName
         if let bytes = readFile(path) {

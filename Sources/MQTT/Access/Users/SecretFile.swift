@@ -15,11 +15,10 @@ package enum SecretFile {
     /// A million users take some 200 MB.
     private static let limit = 1 << 30
 
-    /// - Returns: nil when there is no such file.
-    /// - Throws: when there is one that cannot be read.
+    /// - Returns: the file's text as UTF-8, or nil if there is no such file.
     package static func read(_ path: String) throws(AccessFailure) -> [UInt8]? {
-        do throws(FileReading.Failure) { return try FileReading.contents(ofFile: path, limit: limit) } catch {
-            if error.code == ENOENT { return nil }
+        do { return try TextDecoding.utf8(FileReading.contents(ofFile: path, limit: limit)) } catch {
+            if (error as? FileReading.Failure)?.code == ENOENT { return nil }
             throw AccessFailure("the file \(path) cannot be read: \(error)")
         }
     }

@@ -17,7 +17,7 @@ package enum UserFile {
     /// - Throws: the first line that can't be read, by its number; never a password or hash.
     package static func parse(_ bytes: [UInt8], content: Content) throws(AccessFailure) -> [User] {
         let text: TextFile
-        do { text = try TextFile(bytes) } catch { throw AccessFailure(error.reason) }
+        do { text = try TextFile(bytes) } catch { throw AccessFailure(error.description) }
         let first = text.bytes.first { $0 > UInt8(ascii: " ") }
         let mayBeJSON = first == UInt8(ascii: "[") || first == UInt8(ascii: "{")
         if mayBeJSON, let file = JSONValue(text.bytes) { return try json(file, content) }

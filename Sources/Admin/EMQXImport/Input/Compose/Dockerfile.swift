@@ -153,7 +153,7 @@ struct Dockerfile {
         var instructions: [Instruction] = []
         var pending: (text: String, offset: Int)?
         for bytes in source.bytes.split(whereSeparator: "\r\n".utf8.contains) {
-            let words = String(decoding: bytes, as: UTF8.self).trimmingPrefix("\u{FEFF}").drop(while: \.isWhitespace)
+            let words = String(decoding: bytes, as: UTF8.self).drop(while: \.isWhitespace)
             let line = String(words.reversed().drop(while: \.isWhitespace).reversed())
             guard !line.isEmpty, !line.hasPrefix("#") else { continue }
             let (start, offset) = pending ?? ("", bytes.startIndex)

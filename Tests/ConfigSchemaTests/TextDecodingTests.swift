@@ -1,0 +1,41 @@
+import ConfigSchema
+import Testing
+
+struct TextDecodingTests {
+    typealias Encoding = TextDecoding.Encoding
+
+    static let texts: [([UInt8], Encoding, String)] = [
+        ([], .utf8, ""), ([], .gbk, ""), ([0xFF, 0xFE], .utf8, ""),
+        ([0xC3, 0xA9], .utf8, "é"), ([0xC3, 0xA9], .windows1252, "Ã©"), ([0x80], .windows1252, "€"),
+        ([0xB1, 0xB1], .gbk, "北"), ([0xA5, 0x5F], .big5, "北"),
+        ([0xEF, 0xBB, 0xBF, 0xC3, 0xA9], .gbk, "é"), ([0xFF, 0xFE, 0x17, 0x53], .gbk, "北"),
+        ([0xFE, 0xFF, 0xD8, 0x3D, 0xDE, 0x00], .utf8, "😀"),
+    ]
+
+    @Test(arguments: texts)
+    func `a byte order mark decides, and otherwise the declared encoding`(
+        file: [UInt8], declared: Encoding, text: String
+    ) throws {
+        #expect(try TextDecoding.utf8(file, declared: declared) == Array(text.utf8))
+    }
+
+    static let failures: [([UInt8], Encoding, String)] = [
+        ([0x61, 0x0D, 0x0A, 0xC3, 0xA9, 0xE9], .utf8, "2:2 is not UTF-8 text"),
+        ([0xEF, 0xBB, 0xBF, 0x61, 0x0D, 0xEF, 0xBF], .gbk, "2:1 is not UTF-8 text"),
+        ([0x0A, 0xB1, 0xB1, 0xFF], .gbk, "2:2 is not gbk text"),
+        ([0xFF, 0xFE, 0x0A, 0x00, 0x3D, 0xD8], .utf8, "2:1 is not UTF-16 text"),
+        ([0xFF, 0xFE, 0x61, 0x00, 0x62], .utf8, "1:2 is not UTF-16 text"),
+        ([0x61, 0x00, 0x62, 0x00], .utf8, "1:2 contains a NUL"),
+        ([0x00, 0x61], .windows1252, "1:1 contains a NUL"),
+        ([0xFF, 0xFE, 0x00, 0x00, 0x61, 0x00, 0x00, 0x00], .utf8, "1:1 contains a NUL"),
+        ([0x50, 0x4B, 0x03, 0x04], .gbk, "1:1 begins a spreadsheet workbook"),
+    ]
+
+    @Test(arguments: failures)
+    func `bytes that are not text are refused with their place and cause`(
+        file: [UInt8], declared: Encoding, expected: String
+    ) throws {
+        let failure = try #require(throws: TextDecoding.Failure.self) { try TextDecoding.utf8(file, declared: declared) }
+        #expect("\(failure.position) \(failure.cause)".hasPrefix(expected))
+    }
+}
