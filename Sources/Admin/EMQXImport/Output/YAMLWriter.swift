@@ -1,8 +1,11 @@
 import Buffers
 import ConfigSchema
 import EMQXSyntax
+import JSONTree
 
 /// Writes YAML as a person would: short collections on one line, quotes only where they are needed.
+///
+/// libyaml's emitter cannot replace it: that one escapes emoji, and quotes a block that has a tab or a trailing space.
 enum YAMLWriter {
     private static let maxFlowWidth = 110
 
@@ -53,7 +56,7 @@ enum YAMLWriter {
         let scalars = value.text.unicodeScalars
         guard value.kind == .block || value.kind == .text && scalars.contains("\n"),
             scalars.first?.properties.isWhitespace == false, !value.text.hasSuffix("\n\n"),
-            scalars.allSatisfy({ $0 == "\n" || $0 == "\t" || isPrintable($0) })
+            scalars.allSatisfy({ $0 == "\n" || $0 == "\t" || $0.isPrintableInYAML })
         else { return nil }
         let endsLine = scalars.last == "\n"
         let lines = scalars.dropLast(endsLine ? 1 : 0).split(separator: "\n", omittingEmptySubsequences: false)
@@ -64,14 +67,10 @@ enum YAMLWriter {
     private static func scalar(_ text: String, inFlow: Bool) -> String {
         if isPlain(text, inFlow: inFlow) { return text }
         let scalars = text.unicodeScalars
-        if scalars.contains(where: { $0 == "\"" || $0 == "\\" }), scalars.allSatisfy(isPrintable) {
+        if scalars.contains(where: { $0 == "\"" || $0 == "\\" }), scalars.allSatisfy(\.isPrintableInYAML) {
             return "'" + scalars.map { $0 == "'" ? "''" : String($0) }.joined() + "'"
         }
-        return jsonQuoted(text).unicodeScalars.map { scalar in
-            let digits = String(scalar.value, radix: 16)
-            return isPrintable(scalar)
-                ? String(scalar) : "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-        }.joined()
+        return JSONValue.string(text).flowYAML
     }
 
     private static func isPlain(_ text: String, inFlow: Bool) -> Bool {
@@ -82,13 +81,5 @@ enum YAMLWriter {
             scalars.last != " ", scalars.last != ":", !text.hasSubstring(": "), case .string = YAMLScalar(plain: text)
         else { return false }
         return true
-    }
-
-    /// [YAML 1.2.2 §5.1], without the characters that libyaml takes for line breaks.
-    private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.value {
-        case ..<0x20, 0x7F...0x9F, 0x2028, 0x2029, 0xFEFF, 0xFFFE, 0xFFFF: false
-        default: true
-        }
     }
 }

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import JSONTree
 import RuleEngine
@@ -53,22 +54,7 @@ package enum PreviewFile {
         let roots = objects.reduce(JSONValue.object([:])) { roots, object in
             roots.overlaid(by: [object.kind.root: [object.type: [object.name: object.value]]])
         }
-        return mapping(roots)
-    }
-
-    /// As `JSONValue.yaml`, but a mapping in a list is a block too.
-    private static func mapping(_ value: JSONValue) -> String {
-        (value.members ?? [:]).sorted { $0.key < $1.key }.map { key, member -> String in
-            let head = JSONValue.object([key: .null]).yaml.dropLast(" null\n".count) + "\n"
-            if member.hasMembers { return String(head) + indented(mapping(member), by: 2) }
-            guard let items = member.items, !items.isEmpty else { return JSONValue.object([key: member]).yaml }
-            return String(head) + items.map(item).joined()
-        }.joined()
-    }
-
-    private static func item(_ value: JSONValue) -> String {
-        guard value.hasMembers else { return String(JSONValue.object(["a": [value]]).yaml.dropFirst("a:\n".count)) }
-        return "  - " + String(indented(mapping(value), by: 4).dropFirst(4))
+        return roots.yaml(indent: "", hasBlockItems: true)
     }
 
     private static func replacingMasks(in value: JSONValue, with reference: () -> String) -> JSONValue {
@@ -114,37 +100,25 @@ package enum PreviewFile {
         var body = ""
         if let sql = rest["sql"]?.string.flatMap(block) {
             rest["sql"] = nil
-            body = "sql: " + sql
+            body = "    sql: " + sql
         }
-        body += mapping(rest)
-        if let test { body += "tests:\n  - name: example\n" + indented(mapping(test), by: 4) }
+        body += rest.yaml(indent: "    ", hasBlockItems: true)
+        if let test { body += "    tests:\n      - name: example\n" + test.yaml(indent: "        ", hasBlockItems: true) }
         let name = document.name.first?.isLetter == true ? document.name : JSONValue.string(document.name).text
         return "version: \(document.version.number)\n\(document.kind.root):\n  \(name):"
-            + (body.isEmpty ? " {}\n" : "\n" + indented(body, by: 4))
+            + (body.isEmpty ? " {}\n" : "\n" + body)
     }
 
-    /// A literal block scalar; nil if that cannot hold the text.
+    /// Returns the text as a literal block below a rule's key, or nil if a block cannot hold it.
     private static func block(_ text: String) -> String? {
-        let isPrintable = text.unicodeScalars.allSatisfy {
-            switch $0.value {
-            case 0x09, 0x0A: true
-            case ..<0x20, 0x7F...0x9F, 0x2028, 0x2029, 0xFEFF, 0xFFFE, 0xFFFF: false
-            default: true
-            }
-        }
-        let trimmed = String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
-        return isPrintable && !trimmed.isEmpty ? "|\n" + indented(trimmed + "\n", by: 2) : nil
-    }
-
-    private static func indented(_ text: String, by count: Int) -> String {
-        text.split(separator: "\n", omittingEmptySubsequences: false)
-            .map { $0.isEmpty ? "" : String(repeating: " ", count: count) + $0 }.joined(separator: "\n")
+        let lines = text.trimmingWhitespace.split(separator: "\n", omittingEmptySubsequences: false)
+        guard lines != [""], text.unicodeScalars.allSatisfy({ $0 == "\t" || $0 == "\n" || $0.isPrintableInYAML })
+        else { return nil }
+        return "|\n" + lines.map { $0.isEmpty ? "\n" : "      \($0)\n" }.joined()
     }
 }
 
 extension JSONValue {
-    fileprivate var hasMembers: Bool { members?.isEmpty == false }
-
     /// A rule's metadata without what the API adds; nil if nothing is left.
     fileprivate var withoutTimes: JSONValue? {
         let own = members?.filter { !["created_at", "last_modified_at"].contains($0.key) } ?? [:]

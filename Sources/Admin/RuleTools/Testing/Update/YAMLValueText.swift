@@ -1,5 +1,6 @@
 import Buffers
 import ConfigSchema
+import JSONTree
 import RuleEngine
 
 /// Writes values into YAML or JSON files, on one line.
@@ -38,12 +39,11 @@ struct YAMLValueText {
 
     /// A text in the style it had, where that can hold it.
     func scalar(_ text: String, like style: YAMLNode.Style = .plain) -> String {
-        guard !isJSON else { return quoted(text) }
         switch style {
-        case .plain where isPlain(text): return text
-        case .singleQuoted where text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7F }):
+        case .plain where !isJSON && isPlain(text): return text
+        case .singleQuoted where !isJSON && text.unicodeScalars.allSatisfy(\.isPrintableInYAML):
             return "'\(text.replacing("'", with: "''"))'"
-        default: return quoted(text)
+        default: return JSONValue.string(text).flowYAML
         }
     }
 
@@ -57,19 +57,5 @@ struct YAMLValueText {
         }
         return isWord(first) && last != 0x20
             && text.utf8.allSatisfy { isWord($0) || [0x20, 0x2B, 0x2D, 0x2E, 0x2F, 0x40, 0x5F].contains($0) }
-    }
-
-    /// JSON's strings are YAML's, but for characters that YAML wants escaped.
-    private func quoted(_ text: String) -> String {
-        var result = ""
-        for scalar in jsonQuoted(text).unicodeScalars {
-            switch scalar.value {
-            case 0x7F...0x9F, 0xFFFE, 0xFFFF:
-                let hex = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - hex.count) + hex
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result
     }
 }
