@@ -35,7 +35,9 @@ struct TextDecodingTests {
     func `bytes that are not text are refused with their place and cause`(
         file: [UInt8], declared: Encoding, expected: String
     ) throws {
-        let failure = try #require(throws: TextDecoding.Failure.self) { try TextDecoding.utf8(file, declared: declared) }
+        let failure = try #require(throws: TextDecoding.Failure.self) {
+            try TextDecoding.utf8(file, declared: declared)
+        }
         #expect("\(failure.position) \(failure.cause)".hasPrefix(expected))
     }
 }

@@ -26,7 +26,8 @@ struct CSVTable {
             let widest = candidates.filter { !$1.isEmpty }.max { $0.1.count < $1.1.count }
             let seen = widest.map { "line \($0.row.line) has \($1.joined(separator: ", ").prefix(200))" }
             throw TextFailure(
-                line: widest?.0.row.line ?? 1, "no header has the key column \"\(key)\"; \(seen ?? "the file is empty")")
+                line: widest?.0.row.line ?? 1, "no header has the key column \"\(key)\"; \(seen ?? "the file is empty")"
+            )
         }
         var seen: Set<String> = []
         for title in found where !title.isEmpty && !seen.insert(title).inserted {

@@ -188,12 +188,10 @@ extension ClusterOperations.Comparison {
 
 extension EvacuationOperations.Plan {
     fileprivate var details: String {
-        let width = max(4, clients.keys.map(\.count).max() ?? 0)
-        var text = "\("Node".padded(to: width))  Clients  Gives\n"
-        for (name, count) in clients.sorted(by: <) {
-            let given = donors.first { $0.node == name }.map { "\($0.clients - $0.goal)" } ?? "-"
-            text += "\(name.padded(to: width))  \("\(count)".padded(to: 7))  \(given)\n"
+        let rows = clients.sorted(by: <).map { name, count in
+            [name, "\(count)", donors.first { $0.node == name }.map { "\($0.clients - $0.goal)" } ?? "-"]
         }
+        var text = Text.table([["Node", "Clients", "Gives"]] + rows)
         guard !donors.isEmpty, !recipients.isEmpty else { return text + "The nodes are balanced.\n" }
         text +=
             "\(moves.counting("client")) \(dryRun ? "would move" : moves == 1 ? "is moving" : "are moving") to \(recipients.joined(separator: ", "))"

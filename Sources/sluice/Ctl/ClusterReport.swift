@@ -1,3 +1,4 @@
+import Access
 import Control
 import Membership
 
@@ -42,8 +43,7 @@ struct ClusterReport {
                 ], notes: node.failure.map { [$0] } ?? [])
         }
         return table(
-            ["Node", "Role", isForPeople ? "Voter" : "Votes", "State", "Lag", "Generation", "Clients", "Version"],
-            widths: [4, 9, 7, 11, 3, 10, 7, 0], rows)
+            ["Node", "Role", isForPeople ? "Voter" : "Votes", "State", "Lag", "Generation", "Clients", "Version"], rows)
     }
 
     private func vote(of node: ClusterSummary.Node) -> String {
@@ -72,8 +72,7 @@ struct ClusterReport {
         }
         guard !rows.isEmpty else { return "" }
         return table(
-            ["Session log", "Part", "Voter", "Applied", "Lag", "Unconfirmed", "Leader"],
-            widths: [11, 8, 5, 10, 7, 11, 0], rows)
+            ["Session log", "Part", "Voter", "Applied", "Lag", "Unconfirmed", "Leader"], rows)
     }
 
     private var facts: String {
@@ -100,8 +99,7 @@ struct ClusterReport {
             [
                 "Facts", "State", "Lag", "Session lag", "Links in", "Links out", "Disk", "Clock", "Age", "Sync",
                 "Paused",
-            ],
-            widths: [5, 11, 3, 11, 8, 9, 7, 8, 6, 7, 0], rows)
+            ], rows)
     }
 
     /// What slows the cluster down. A fault that pauses explain has its own advice.
@@ -128,8 +126,7 @@ struct ClusterReport {
         return text
     }
 
-    /// - Parameter widths: of the columns in a pipe; the first one grows with the nodes' names.
-    private func table(_ titles: [String], widths: [Int], _ rows: [Row]) -> String {
+    private func table(_ titles: [String], _ rows: [Row]) -> String {
         guard !isForPeople else {
             let cells = rows.map { row in
                 zip(titles, row.cells).map { Cell($0, $1, ["Age", "Version"].contains($0) ? .minor : .main) }
@@ -137,11 +134,8 @@ struct ClusterReport {
             }
             return TerminalTable(cells).text + "\n"
         }
-        let widths = [rows.reduce(widths[0]) { max($0, $1.cells[0].count) }] + widths.dropFirst()
-        return ([Row(cells: titles)] + rows).map { row in
-            zip(row.cells, widths).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
-                + row.notes.lines { "  \($0)" }
-        }.joined()
+        let layout = TextTable(fitting: [titles] + rows.map(\.cells))
+        return layout.lines([titles]) + rows.map { layout.lines([$0.cells]) + $0.notes.lines { "  \($0)" } }.joined()
     }
 
     private func quoted(_ names: [String]) -> String { "[" + names.map { "'\($0)'" }.joined(separator: ",") + "]" }

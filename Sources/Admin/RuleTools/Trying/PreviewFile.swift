@@ -103,7 +103,9 @@ package enum PreviewFile {
             body = "    sql: " + sql
         }
         body += rest.yaml(indent: "    ", hasBlockItems: true)
-        if let test { body += "    tests:\n      - name: example\n" + test.yaml(indent: "        ", hasBlockItems: true) }
+        if let test {
+            body += "    tests:\n      - name: example\n" + test.yaml(indent: "        ", hasBlockItems: true)
+        }
         let name = document.name.first?.isLetter == true ? document.name : JSONValue.string(document.name).text
         return "version: \(document.version.number)\n\(document.kind.root):\n  \(name):"
             + (body.isEmpty ? " {}\n" : "\n" + body)

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <unicase.h>
 #include <uninorm.h>
+#include <uniwidth.h>
 
 // Normalization form KC of UTF-8 text, in memory that the caller frees; NULL on failure.
 // Swift cannot import the macro UNINORM_NFKC.

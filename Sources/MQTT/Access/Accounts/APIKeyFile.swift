@@ -22,7 +22,9 @@ package enum APIKeyFile {
         do { text = try TextFile(bytes) } catch { throw AccessFailure("api_key.bootstrap_file: \(path): \(error)") }
         var keys: [Key] = []
         for line in text.lines {
-            let parts = line.text.split(separator: ":", omittingEmptySubsequences: false).map { String($0.trimmingWhitespace) }
+            let parts = line.text.split(separator: ":", omittingEmptySubsequences: false).map {
+                String($0.trimmingWhitespace)
+            }
             guard parts != [""], !parts[0].hasPrefix("#") else { continue }
             let origin = "\(path):\(line.number)"
             guard (2...3).contains(parts.count), !parts.contains(""),

@@ -1,3 +1,5 @@
+import CUnistring
+
 /// Aligns cells in columns, escaped so that they cannot control a terminal. It is not in the command line's module, which is
 /// built without optimisation: a table may have millions of rows.
 package struct TextTable {
@@ -34,22 +36,6 @@ package struct TextTable {
         let scalars = character.unicodeScalars
         guard let first = scalars.first else { return 0 }
         if first.properties.isEmojiPresentation || first.properties.isEmoji && scalars.contains("\u{FE0F}") { return 2 }
-        return scalars.reduce(0) { $0 + width(of: $1) }
-    }
-
-    private static func width(of scalar: Unicode.Scalar) -> Int {
-        switch scalar.properties.generalCategory {
-        case .nonspacingMark, .enclosingMark, .format: return 0
-        default: break
-        }
-        return switch scalar.value {
-        // The vowels and finals of decomposed Hangul.
-        case 0x1160...0x11FF: 0
-        // Wide and fullwidth in Unicode's East Asian Width.
-        case 0x1100...0x115F, 0x2E80...0xA4CF, 0xAC00...0xD7A3, 0xF900...0xFAFF, 0xFE10...0xFE19, 0xFE30...0xFE6F,
-            0xFF01...0xFF60, 0xFFE0...0xFFE6, 0x1F200...0x1F265, 0x1F3FB...0x1F3FF, 0x20000...0x3FFFD:
-            2
-        default: 1
-        }
+        return scalars.reduce(0) { $0 + max(0, Int(uc_width($1.value, "UTF-8"))) }
     }
 }

@@ -16,7 +16,9 @@ struct UserTable {
     /// - Returns: nil for a text without a header that names a user column and a password column.
     init?(_ text: TextFile) throws(AccessFailure) {
         let candidates = CSVHeader.candidates(in: text)
-        guard let header = candidates.first(where: { Self.hasNameAndPassword(Self.columns($0.row)) }) else { return nil }
+        guard let header = candidates.first(where: { Self.hasNameAndPassword(Self.columns($0.row)) }) else {
+            return nil
+        }
         let columns = Self.columns(header.row)
         (self.header, self.columns) = (header, columns)
         hasLeadingSpaces = header.row.cells.contains { !$0.isBlank && $0.text.first?.isWhitespace == true }
