@@ -127,8 +127,6 @@ export function reason(code) {
       transformation_failed: t("a transformation failed"),
       deleted: t("deleted by an operator"),
       node_down: t("the session's node was down"),
-      node_queue_full: t("the queue for a down node was full"),
-      node_removed: t("the session's node was removed"),
     },
     code,
   );

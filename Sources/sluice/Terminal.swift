@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// Decides between the output for people and the one for scripts, whose form is released.
+/// Decides between the output for people and the one for scripts.
 enum Terminal {
     /// The values of `SLUICE_OUTPUT`, which overrides the decision: `ssh -t` gives a script a terminal, and `less` a person a pipe.
     enum Output: String { case plain, terminal }

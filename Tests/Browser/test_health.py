@@ -39,7 +39,7 @@ EXPECTED = {
 # The command, the route and the screen.
 SURFACES = {
     "rule": ("rules", "rules", "rules"),
-    "action": ("sinks", "sinks", "actions"),
+    "action": ("actions", "sinks", "actions"),
     "listener": ("listeners", "listeners", "system"),
     "subscriber": ("clients", "clients", "clients"),
 }

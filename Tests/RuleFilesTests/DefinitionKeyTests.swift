@@ -52,16 +52,6 @@ private func definition(at path: [String]) -> JSONValue {
     path.reversed().reduce(JSONValue.string("canary")) { .object([$1: $0]) }
 }
 
-private func wasShownToViewers(_ path: [String]) -> Bool {
-    guard let name = path.first, !path.contains(where: TemplateMask.freeMappings.contains) else { return false }
-    let rest = Array(path.dropFirst())
-    switch ReleasedKeyNames.visibility(of: definition(at: rest), named: name) {
-    case .all: return true
-    case .parts: return wasShownToViewers(rest)
-    case .nothing, .origin, .names: return false
-    }
-}
-
 /// Whether a viewer gets all of a definition that has one member at each level.
 private func viewerGets(_ key: DefinitionKey, _ value: JSONValue) -> Bool {
     switch key.visibility(of: value) {
@@ -125,16 +115,12 @@ struct DefinitionKeyTests {
         #expect(shown == ["parameters": ["payload": payload]])
     }
 
-    @Test func `a viewer gets every key that release 0.3 showed`() {
-        let lost = Leaf.all.flatMap { leaf in
-            // Any mapping may have a note.
-            let notes = leaf.path.indices.map { Array(leaf.path[..<$0]) + ["x-note"] }
-            return ([leaf.path] + notes).filter { path in
-                let key = DefinitionKey(leaf.kind, type: leaf.type)
-                let isSecret = path == leaf.path && leaf.field.isSecret
-                return wasShownToViewers(path) && !isSecret && !viewerGets(key, definition(at: path))
-            }.map { "\(leaf.kind) \(leaf.type): \($0.joined(separator: "."))" }
-        }
-        #expect(Set(lost).sorted() == [])
+    @Test func `a viewer gets only the times of a rule's metadata, and no note`() {
+        let rule = DefinitionKey(.rule, type: "")
+        #expect(viewerGets(rule, ["metadata": ["created_at": 1]]))
+        #expect(viewerGets(rule, ["metadata": ["last_modified_at": 1]]))
+        #expect(!viewerGets(rule, ["metadata": ["name": "canary"]]))
+        #expect(!viewerGets(rule, ["metadata": "canary"]))
+        #expect(!viewerGets(rule, ["x-note": ["description": "canary"]]))
     }
 }

@@ -94,11 +94,31 @@ struct LoaderTests {
         let loaded = load(
             """
             connectors: {webhook: {c: {url: http://h}}}
-            sinks: {webhook: {a: {connector: c}}}
+            actions: {webhook: {a: {connector: c}}}
             rule_engine: {rules: {r: {sql: SELECT * FROM "t", actions: ["webhook:a"]}}}
             """)
         #expect(problems(loaded) == [])
         #expect(loaded.definition.rules[0].actions.map(\.name) == ["http:a"])
+    }
+
+    @Test func `only a stored file may call the actions sinks`() {
+        let text = """
+            defaults: {sinks: {http: {max_retries: 3}}}
+            connectors: {http: {c: {url: http://h}}}
+            sinks: {http: {a: {connector: c}}}
+            rules: {r: {sql: SELECT * FROM "t", actions: ["http:a"]}}
+            """
+        let (old, renamed) = (
+            [SourceFile(name: "a.yaml", text: text)],
+            [SourceFile(name: "a.yaml", text: text.replacing("sinks", with: "actions"))]
+        )
+        var options = RuleFileLoader.LoadOptions(environment: Environment(variables: [:]))
+        let errors = RuleFileLoader.load(old, options).problems.filter { $0.severity == .error }
+        #expect(errors.map(\.hint) == Array(repeating: "did you mean \"actions\"?", count: 2))
+        options.storedFiles = ["a.yaml"]
+        let stored = RuleFileLoader.load(old, options)
+        #expect(!stored.problems.hasErrors && stored.definition.actions.map(\.id) == ["http:a"])
+        #expect(RuleIndex.entries(old) == RuleIndex.entries(renamed))
     }
 
     @Test func `defaults lie under each object of their type, inline ones too`() throws {

@@ -32,9 +32,7 @@ groups:
           summary: "{{ $labels.instance }} refuses or loses messages that it has to store. Check its disk."
 
       - alert: SluiceSessionQueueFull
-        expr: >-
-          increase(sluice_delivery_dropped_queue_full_total[5m]) > 0
-          or increase(sluice_messages_dropped_node_queue_full_total[5m]) > 0
+        expr: increase(sluice_delivery_dropped_queue_full_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

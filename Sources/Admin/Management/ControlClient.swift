@@ -93,10 +93,6 @@ package struct ControlClient: Sendable {
 
     private func unreachable(_ failure: BlockingRequest.Failure, seconds: Int) -> ControlError {
         switch destination {
-        case _ where failure.reason.contains("HTTP/0.9"):
-            return ControlError(
-                .unreachable,
-                "the node runs an older version\nNext: use that version's sluice (/proc/PID/exe), or restart the node")
         case _ where failure.wasConnected:
             let what =
                 failure.isTimeout ? "the node did not answer in \(seconds) s" : "the node exited before it answered"

@@ -39,8 +39,6 @@ enum MessageDropReason: Int, CaseIterable {
     case transformationFailed
     /// The sender of a delayed message has lost the right to publish it.
     case notAuthorized
-    // Always 0. Their counters are part of the released interface.
-    case nodeQueueFull, nodeRemoved
 
     var text: StaticString {
         switch self {
@@ -52,8 +50,6 @@ enum MessageDropReason: Int, CaseIterable {
         case .validationFailed: "validation_failed"
         case .transformationFailed: "transformation_failed"
         case .notAuthorized: "not_authorized"
-        case .nodeQueueFull: "node_queue_full"
-        case .nodeRemoved: "node_removed"
         }
     }
 }

@@ -80,8 +80,8 @@ extension EventDeclaration {
                     "reason",
                     [
                         "no_subscribers", "receive_maximum_exceeded", "topic_refused", "delayed_full", "expired",
-                        "banned", "deleted", "node_down", "node_queue_full", "node_removed", "validation_failed",
-                        "transformation_failed", "not_authorized",
+                        "banned", "deleted", "node_down", "validation_failed", "transformation_failed",
+                        "not_authorized",
                     ]
                 )
             ],

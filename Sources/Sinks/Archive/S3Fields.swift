@@ -30,7 +30,8 @@ enum S3Fields {
             "transport_options",
             [ConnectorFields.tls, HTTPConnectorFields.connectTimeout, requestTimeout]
                 + ["pool_size", "pool_type", "enable_pipelining", "max_retries", "ipv6_probe"].map {
-                    IgnoredField($0, because: "files are uploaded one at a time, and retried until they succeed")
+                    IgnoredField($0, because: "files are uploaded one at a time, and retried until they succeed").with(
+                        .plain)
                 }),
         hotReload: true, doc: "TLS and timeouts. TLS is on by default for port 443."
     ).with(.hidden)

@@ -22,8 +22,9 @@ package enum DeliveryFields {
         .plain)
     static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.").with(
         .plain)
-    static let createdAt = IgnoredField("created_at", because: "files have their own timestamps").with(.plain)
-    static let modifiedAt = IgnoredField("last_modified_at", because: "files have their own timestamps").with(.plain)
+    package static let createdAt = IgnoredField("created_at", because: "files have their own timestamps").with(.plain)
+    package static let modifiedAt = IgnoredField("last_modified_at", because: "files have their own timestamps").with(
+        .plain)
     package static let order = Field(
         "order", FieldType<Order>.choice, default: .client, hotReload: true,
         doc: "Which rows are delivered in order.")

@@ -106,7 +106,7 @@ struct WriteRefusal {
                 "beyond_retention", "the point is older than the retention period; check its timestamp and precision"
             )
         case .numberedLines, .other:
-            return ("HTTP \(status)", "the server refuses the point; `sinks deliveries` has its answer")
+            return ("HTTP \(status)", "the server refuses the point; `actions deliveries` has its answer")
         }
     }
 

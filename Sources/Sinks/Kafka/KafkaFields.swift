@@ -108,7 +108,7 @@ enum KafkaActionFields {
             IgnoredField("buffer", because: "the action's own buffer holds the rows").with(.plain),
         ]
             + ["max_inflight", "max_linger_time", "max_linger_bytes", "query_mode", "sync_query_timeout"].map {
-                IgnoredField($0, because: "the action's batch applies instead")
+                IgnoredField($0, because: "the action's batch applies instead").with(.plain)
             }
     ) { values, context in
         guard values[requiredAcks] != "all_isr" else { return }

@@ -30,8 +30,6 @@ struct UserCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(AccessOperations.users, Empty()) { users in
                 users.listed(or: "No users.") {
-                    "User(\($0.userId.escaped), is_superuser=\($0.isSuperuser))"
-                } row: {
                     [Cell("User", $0.userId), Cell("Superuser", flag: $0.isSuperuser)]
                 }
             }
@@ -123,14 +121,8 @@ struct ACLCommands: ParsableCommand {
                 ["for": .string(name(list)), "rules": .array(list.rules.map { .string($0.text) })]
             }
             try node.show(AccessOperations.rules, Empty(), json: { $0.map(json) }) { lists in
-                guard Terminal.isForPeople(), !lists.isEmpty else {
-                    return lists.lines(or: "No rules.") {
-                        name($0).escaped + $0.rules.map { "\n  \($0.text)" }.joined()
-                    }
-                }
-                return TerminalTable(
-                    lists.flatMap { list in list.rules.enumerated().map { row($1, number: $0 + 1, for: name(list)) } }
-                ).text
+                lists.flatMap { list in list.rules.enumerated().map { row($1, number: $0 + 1, for: name(list)) } }
+                    .listed(or: "No rules.") { $0 }
             }
         }
 
@@ -230,9 +222,6 @@ struct BanCommands: ParsableCommand {
             }
             try node.show(AccessOperations.bans, Empty(), json: { $0.map(json) }) { bans in
                 bans.listed(or: "No bans.") {
-                    "Banned(\($0.kind.rawValue) \($0.who), by=\($0.by ?? ""), reason=\($0.reason ?? ""), until=\(until($0)))"
-                        .escaped
-                } row: {
                     [
                         Cell("Kind", $0.kind.rawValue), Cell("Who", $0.who),
                         Cell("Until", $0.until == nil ? "no end" : Text.shortTime(until($0))),

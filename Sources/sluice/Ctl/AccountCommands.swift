@@ -15,8 +15,6 @@ struct AdminCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(AccountOperations.administrators, Empty()) { users in
                 users.listed(or: "No users.") {
-                    "Admin(\($0.username), role=\($0.role.rawValue), description=\($0.description.escaped))"
-                } row: {
                     [
                         Cell("User", $0.username), Cell("Role", $0.role.rawValue),
                         Cell("Description", $0.description, .text),
@@ -78,8 +76,6 @@ struct APIKeyCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(AccountOperations.keys, Empty()) { keys in
                 keys.listed(or: "No API keys.") {
-                    "Key(\($0.name), api_key=\($0.apiKey), role=\($0.role.rawValue), enable=\($0.enable), expired_at=\($0.expiredAt))"
-                } row: {
                     [
                         Cell("Name", $0.name), Cell("Key", $0.apiKey), Cell("Role", $0.role.rawValue),
                         Cell("Enabled", flag: $0.enable),

@@ -9,8 +9,9 @@ struct Ctl: ParsableCommand {
         discussion: """
             `sluice ctl help` lists all commands, and each has its own --help.
 
-            Lists are tables on a terminal. A script that has one, as with `ssh -t` or `docker exec -t`, sets \
-            SLUICE_OUTPUT=plain for the piped form; SLUICE_OUTPUT=terminal prints tables into a pipe.
+            Lists are tables; scripts use --json. In a pipe, the lists that EMQX also has take EMQX's forms. \
+            SLUICE_OUTPUT=plain prints those on a terminal too, as under `ssh -t`; SLUICE_OUTPUT=terminal prints \
+            tables into a pipe.
 
             Exit codes: 0 done, 1 failed, 2 usage, 3 node not reachable, 4 not found, 5 conflict.
             """,
@@ -19,7 +20,7 @@ struct Ctl: ParsableCommand {
             AuditCommand.self,
             ClientCommands.self, SubscriptionCommands.self, TopicCommands.self, PublishCommand.self,
             RetainerCommands.self,
-            DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, ActionCommands.self, SinkCommands.self,
+            DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, ActionCommands.self,
             SourceCommands.self, SecretCommands.self,
             PayloadCommands.self, DeadLetterCommands.self,
             ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
@@ -97,10 +98,12 @@ struct Ctl: ParsableCommand {
     private static func unknown(_ name: String) -> ControlError {
         let names = commands.map(\.words)
         let group = names.filter { $0.hasPrefix(name.prefix { $0 != " " } + " ") }
+        let meant =
+            name.hasPrefix("sinks")
+            ? "actions" + name.dropFirst("sinks".count)
+            : didYouMean(name, names + configuration.subcommands.map { $0._commandName })
         let hint =
-            didYouMean(name, names + configuration.subcommands.map { $0._commandName }).map {
-                "; did you mean \"\($0)\"?"
-            }
+            meant.map { "; did you mean \"\($0)\"?" }
             ?? (group.isEmpty ? "" : "; the commands are \(group.joined(separator: ", "))")
         return ControlError(.invalid, "there is no command \"\(name)\"\(hint)\nNext: sluice ctl help")
     }

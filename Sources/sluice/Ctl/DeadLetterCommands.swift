@@ -12,14 +12,7 @@ protocol DeadLetterCommand: NodeCommand where Selection == ClusterTarget {
 extension DeadLetterCommand {
     func run(on node: NodeSession) throws {
         guard !target.allNodes else { return try perform(on: node) }
-        let others: Gathered<[DeadLetterOperations.Group]>
-        do throws(ControlError) {
-            others = try node.client.run(DeadLetterOperations.elsewhere, filter.query(target))
-        } catch {
-            // A node of version 0.4.0 or earlier lacks the operation.
-            guard error.kind == .notFound else { throw error }
-            return try perform(on: node)
-        }
+        let others = try node.client.run(DeadLetterOperations.elsewhere, filter.query(target))
         defer {
             let counts = others.answers.filter { !$0.value.isEmpty }.map { answer in
                 "\(answer.value.reduce(0) { $0 + $1.count }.counting("dead letter")) on \(answer.node)"
@@ -41,16 +34,14 @@ struct DeadLetterCommands: ParsableCommand {
 
     struct Filter: ParsableArguments {
         @Argument(help: "A dead letter's number, a webhook-id or a message id.") var id: String?
-        @Option(
-            name: [.customLong("action"), .long],
-            help: .init("Only the dead letters of this action or rule.", valueName: "name")) var sink: String?
+        @Option(help: .init("Only the dead letters of this action or rule.", valueName: "name")) var action: String?
         @Option(help: "Only dead letters whose cause contains this text.") var cause: String?
         @Option(help: "The start time: a duration such as 2h, or an RFC 3339 time.") var since: String?
         @Option(help: "The end time.") var until: String?
 
         func query(_ target: ClusterTarget, limit: Int? = nil, dryRun: Bool? = nil) -> DeadLetterQuery {
             var query = DeadLetterQuery(
-                id: id, sink: sink, cause: cause, since: since, until: until, limit: limit, dryRun: dryRun)
+                id: id, sink: action, cause: cause, since: since, until: until, limit: limit, dryRun: dryRun)
             if !target.allNodes { query.replicated = .included }
             return query
         }
@@ -64,7 +55,7 @@ struct DeadLetterCommands: ParsableCommand {
 
         func perform(on node: NodeSession) throws {
             // Scripts take the unfiltered JSON for the list of undelivered rows.
-            let listsRules = !node.isJSON || withRules || filter.sink != nil || filter.id != nil
+            let listsRules = !node.isJSON || withRules || filter.action != nil || filter.id != nil
             var unlisted = 0
             try node.show(DeadLetterOperations.groups, filter.query(target)) { groups in
                 guard !listsRules else { return groups }
@@ -74,8 +65,6 @@ struct DeadLetterCommands: ParsableCommand {
                 $0
             } text: { groups in
                 let lines = groups.listed(or: "No dead letters.") {
-                    "\(ShortForm.naming($0.sink))  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \($0.example.escaped)"
-                } row: {
                     [
                         Cell("Action or rule", ShortForm.naming($0.sink)), Cell("Cause", $0.cause),
                         Cell("Count", count: $0.count), Cell("First", Text.shortTime(Text.time($0.firstAt)), .minor),

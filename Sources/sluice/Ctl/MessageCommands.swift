@@ -127,9 +127,6 @@ struct DelayedCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.list(MessageOperations.delayed, Empty()) { messages in
                 messages.listed(or: "No delayed messages.") {
-                    "\($0.msgid) -> topic:\($0.topic.escaped) qos:\($0.qos) retain:\($0.retain ? 1 : 0) bytes:\($0.payloadBytes) "
-                        + "from:\($0.fromClientid?.escaped ?? "undefined") expected_at:\($0.expectedAt)"
-                } row: {
                     [
                         Cell("Message", $0.msgid), Cell("Topic", $0.topic), Cell("Due", Text.shortTime($0.expectedAt)),
                         Cell("From", $0.fromClientid, .minor), Cell("QoS", count: $0.qos, .minor),

@@ -238,10 +238,6 @@ struct AlarmCommands: ParsableCommand {
 
     private static func lines(_ alarms: [AlarmRecord]) -> String {
         alarms.listed(or: "No alarms.") {
-            let end = $0.deactivateAt.map { ", deactivate_at=\($0)" } ?? ""
-            return
-                "Alarm(name=\($0.name), activated=\($0.activated), activate_at=\($0.activateAt)\(end), duration=\($0.duration)ms, message=\($0.message))"
-        } row: {
             [
                 Cell("Alarm", Text.alarmName($0.name)), Cell("State", $0.activated ? "active" : "ended"),
                 Cell("Since", Text.shortTime($0.activateAt)),
@@ -276,11 +272,6 @@ struct AuditCommand: NodeCommand {
     func run(on node: NodeSession) throws {
         try node.list(NodeOperations.audit, .init(limit: limit)) { entries in
             entries.listed(or: "No changes.") {
-                let address = $0.address.isEmpty ? "" : " from \($0.address)"
-                return
-                    "\($0.time)  \($0.operation) \(subject($0))  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
-                    .escaped
-            } row: {
                 [
                     Cell("Time", Text.shortTime($0.time)), Cell("Operation", $0.operation), Cell("Target", subject($0)),
                     Cell("Result", $0.result), Cell("From", $0.address, .minor),

@@ -133,11 +133,6 @@ struct RuleCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(RuleOperations.history, Empty()) { generations in
                 generations.listed(or: "No generations.") { entry in
-                    let mark = entry.generation == generations[0].generation ? "*" : " "
-                    let change = "+\(entry.added.count) ~\(entry.changed.count) -\(entry.removed.count)"
-                    return "\(mark) \(entry.generation)  \(Text.time(entry.time * 1000))  \(change)  by \(entry.by)"
-                        + (entry.note.isEmpty ? "" : " (\(entry.note))")
-                } row: { entry in
                     let isActive = entry.generation == generations[0].generation
                     return [
                         Cell("Generation", "\(entry.generation)" + (isActive ? " (active)" : "")),

@@ -16,8 +16,6 @@ struct SecretCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(SecretOperations.list, Empty()) { secrets in
                 secrets.listed(or: "No secrets.") {
-                    "Secret(\($0.name), updated_at=\($0.updatedAt), updated_by=\($0.updatedBy), used_by=[\($0.usedBy.joined(separator: ", "))])"
-                } row: {
                     [
                         Cell("Name", $0.name), Cell("Changed", Text.shortTime($0.updatedAt)), Cell("By", $0.updatedBy),
                         Cell("Used by", $0.usedBy.joined(separator: ", ")),

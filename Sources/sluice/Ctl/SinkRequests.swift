@@ -7,7 +7,7 @@ struct SinkRequests: NodeCommand {
     static let configuration = command("requests", "Search the archived outcomes of an action's rows, newest first.")
 
     @OptionGroup var target: NodeTarget
-    @Argument(help: SinkCommands.idHelp) var id: String
+    @Argument(help: ActionCommands.idHelp) var id: String
     @Option(help: "The start time: a duration, or a local time such as '2026-01-02 09:00'.") var since = "24h"
     @Option(help: "The end time (exclusive).") var until: String?
     @OptionGroup var time: TimeZoneOption

@@ -51,7 +51,7 @@ struct TerminalTable {
     private let rows: [[Cell]]
     private var columns: [Column] = []
     private var omitted: [String] = []
-    private let maxWidth = Terminal.width
+    private let maxWidth = Terminal.isForPeople() ? Terminal.width : .max
 
     /// - Parameter rows: with the same titles in the same order, followed by any number of notes.
     init(_ rows: [[Cell]]) {
@@ -118,7 +118,12 @@ struct TerminalTable {
 }
 
 extension Collection {
-    /// The elements as a table on a terminal, and otherwise as the lines that scripts read.
+    /// Returns the elements as a table, or the sentence `empty` if there are none.
+    func listed(or empty: String, row: (Element) -> [Cell]) -> String {
+        isEmpty ? empty + "\n" : TerminalTable(map(row)).text
+    }
+
+    /// Returns a table on a terminal. A pipe gets one `line` per element, in the form that EMQX or the manual shows.
     func listed(or empty: String?, line: (Element) -> String, row: (Element) -> [Cell]) -> String {
         guard Terminal.isForPeople(), !isEmpty else { return lines(or: empty, line) }
         return TerminalTable(map(row)).text

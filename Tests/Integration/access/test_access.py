@@ -17,6 +17,7 @@ from support.certificates import make_certificates
 from support.live_files import stored_bytes
 from support.mqtt import (CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text,
                           unique)
+from support.terminal import table_rows
 from support.tls import TLSClient, trusting
 from support.waiting import holds_for, wait_for
 
@@ -44,7 +45,7 @@ def test_built_in_users_can_be_saved_and_brought_to_another_node(sluice, tmp_pat
     for broker, file in [(second, tmp_path / "users.json"), (third, first.data / "users.json")]:
         assert broker.ctl("users", "import", str(file)).stdout.startswith("1 of 1 users")
         assert connack(broker.port, username="ann", password="pw") == 0
-        assert "User(ann, is_superuser=true)" in broker.ctl("users", "list").stdout
+        assert {"User": "ann", "Superuser": "yes"} in table_rows(broker.ctl("users", "list").stdout)
         assert connack(broker.port, username="ann", password="other") == 0x86
 
 
@@ -59,7 +60,7 @@ def test_built_in_users_come_from_the_command_line_and_survive_a_restart(sluice)
     assert connack(broker.port, username="ann", password="wrong", version=4) == 4
     assert connack(broker.port) == 0x87
     assert connack(broker.port, version=4) == 5
-    assert "User(ann, is_superuser=false)" in broker.ctl("users", "list").stdout
+    assert {"User": "ann", "Superuser": "no"} in table_rows(broker.ctl("users", "list").stdout)
     assert stat.S_IMODE(os.stat(broker.data / "users.json").st_mode) == 0o600
     broker.ctl("users", "passwd", "ann", "new")
     assert connack(broker.port, username="ann", password="pw") == 0x86
@@ -156,7 +157,7 @@ def test_users_are_imported_from_emqx_files(sluice, tmp_path, algorithm, digest,
     for user in ("ann", "bob"):
         assert connack(broker.port, username=user, password="pw") == 0
         assert connack(broker.port, username=user, password="no") == 0x86
-    assert broker.ctl("users", "list").stdout == "User(ann, is_superuser=true)\nUser(bob, is_superuser=false)\n"
+    assert broker.ctl("users", "list").stdout == "User  Superuser\nann   yes\nbob   no\n"
 
 
 def test_imported_hashes_that_say_how_they_were_made_need_no_setting(sluice, tmp_path):
@@ -683,7 +684,7 @@ def test_built_in_rules_and_revocation(sluice, client, topic):
     assert other.publish(topic + "/x", b"2", qos=1) == 0x10
     assert not held.messages
     assert suback(held, topic + "/x") == [0x87]
-    assert "all\n" in broker.ctl("acl", "list").stdout
+    assert "\nall " in broker.ctl("acl", "list").stdout
     assert broker.ctl("acl", "add", "all", "{permission: allow, topci: x}", check=False).returncode == 1
 
 
@@ -758,7 +759,8 @@ def test_bans_keep_out_and_expel(sluice, client, topic):
     watcher.nothing_came(topic)
     assert connack(broker.port, "bad") == 0x8A
     assert connack(broker.port, "bad", version=4) == 5
-    assert "Banned(clientid bad, by=sluice ctl, reason=too loud, until=2" in broker.ctl("banned", "list").stdout
+    [ban] = [row for row in table_rows(broker.ctl("banned", "list").stdout) if row["Who"] == "bad"]
+    assert (ban["Kind"], ban["By"], ban["Reason"], ban["Until"][0]) == ("clientid", "sluice ctl", "too loud", "2")
     assert stat.S_IMODE(os.stat(broker.data / "banned.json").st_mode) == 0o600
     broker.kill()
     broker.start()

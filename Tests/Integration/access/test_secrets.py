@@ -164,7 +164,7 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
         takes = re.search(r"<[A-Za-z:]+>", line.split(" # ")[0])
         if name[-1] in ("leave", "recover", "join"):
             continue
-        if not SOAK and "basic" in auth and name[0] not in ("rules", "sinks"):  # the others show the same for both
+        if not SOAK and "basic" in auth and name[0] not in ("rules", "actions"):  # the others show the same for both
             continue
         for more in ([], ["--json"]):
             value = {"<RuleID>": "secret", "<type:name>": "http:hook"}.get(takes[0], "x") if takes else None

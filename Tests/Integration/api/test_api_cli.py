@@ -167,7 +167,7 @@ def test_admins(node):
 def test_api_keys(node):
     key, key_secret = node.ctl("api-keys", "add", "backend", "--role", "viewer").stdout.strip().split(":")
     listed, api = node.ctl("api-keys", "list").stdout, node.api.using(basic(key, key_secret))
-    assert f"Key(backend, api_key={key}, role=viewer" in listed and key_secret not in listed
+    assert ["backend", key, "viewer"] in [line.split()[:3] for line in listed.splitlines()] and key_secret not in listed
     for command, status in [("disable", 401), ("enable", 200), ("del", 401)]:
         node.ctl("api-keys", command, "backend")
         api.expect(status, "GET", "stats")

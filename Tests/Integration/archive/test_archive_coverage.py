@@ -239,14 +239,14 @@ def test_a_backlog_and_the_rows_that_its_buffer_drops(sluice, client, buffer, ca
     publisher.publish("t/1", "before", qos=1)
     wait_for(lambda: broker.api.post("archive/query", {})["data"])
     start = moment()
-    broker.ctl("sinks", "pause", "flow")
+    broker.ctl("actions", "pause", "flow")
     publisher.publish_all("t/1", ["x" * 500] * 300, qos=1)
     if cause == "expired":
         wait_for(lambda: cause in causes(broker))
     else:
         [queued] = [gap for gap in gaps(broker) if gap["cause"] == "queued"]
         assert queued["detail"] == "the archive is paused"
-    broker.ctl("sinks", "resume", "flow")
+    broker.ctl("actions", "resume", "flow")
     wait_for(lambda: causes(broker) == [cause])
     end = moment()
     publisher.publish("t/1", "after", qos=1)
@@ -266,7 +266,7 @@ def test_rows_in_memory_at_a_stop_or_a_crash(sluice, client, config):
     broker.terminate()
     broker.start()
     assert causes(broker) == []
-    broker.ctl("sinks", "pause", "flow")
+    broker.ctl("actions", "pause", "flow")
     since = moment()
     client(broker).publish("t/1", "lost", qos=1)
     period = {"since": since, "until": moment(), "topic": "t/1"}
@@ -278,7 +278,7 @@ def test_rows_in_memory_at_a_stop_or_a_crash(sluice, client, config):
 @pytest.mark.parametrize("is_running", [True, False], ids=["by a reload", "during a stop"])
 def test_rows_that_are_queued_when_their_archive_is_removed(sluice, client, is_running):
     broker = serve(sluice, rules=archives(flow=FLOW))
-    broker.ctl("sinks", "pause", "flow")
+    broker.ctl("actions", "pause", "flow")
     since = moment()
     client(broker).publish_all("t/1", ["x"] * 3, qos=1)
     period = {"since": since, "until": moment(), "topic": "t/1"}

@@ -16,8 +16,6 @@ from support.fates.world import World
 from support.sizes import SOAK
 
 NOT_PLANTED = {
-    "message.node_queue_full": "it never occurs",
-    "message.node_removed": "it never occurs",
     "delivery.session_replaced": "it needs a join of two clusters, or a race with a takeover",
     "delivery.refused": "its step is not `dropped`; test_archive_reports.py has it",
 }

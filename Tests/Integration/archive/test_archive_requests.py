@@ -77,7 +77,7 @@ def test_an_action_whose_topics_are_not_archived_says_so(nodes):
         found = nodes[0].api.get(f"actions/{name}/requests")
         assert found["recording"] == {"extent": extent, "topics": [topic]}
         assert len(found["data"]) == (3 if extent == "some" else 0)
-    result = command(nodes[0], "ctl", "sinks", "requests", "unseen")
+    result = command(nodes[0], "ctl", "actions", "requests", "unseen")
     assert "Nothing is recorded for this action: no archive has all messages of other/#." in result.stderr
 
 
@@ -100,7 +100,7 @@ def test_a_period_in_which_the_action_s_topics_were_not_archived_is_named(sluice
 
 def test_the_command_lists_requests_and_continues(nodes):
     refused = nodes[0].api.request("GET", PATH, status="4").value["data"]
-    words = ("ctl", "sinks", "requests", "shop", "--status", "4xx", "--limit", "4")
+    words = ("ctl", "actions", "requests", "shop", "--status", "4xx", "--limit", "4")
     first = command(nodes[1], *words)
     assert [line.split()[6] for line in first.stdout.splitlines()[1:]] == [row["message_id"] for row in refused[:4]]
     rest = command(nodes[1], *words, "--json", "--cursor", first.stderr.split("--cursor ")[1].strip())

@@ -93,7 +93,7 @@ def test_rows_of_one_batch_have_their_own_outcomes_and_a_replay_adds_one(sluice,
     broker.ctl("dlq", "replay")
     story = [("dead letter", 400, 1), ("replayed", None, None), ("delivered", 201, 1)]
     wait_for(lambda: outcomes(broker, ids[3]) == story)
-    [archive] = [sink for sink in broker.ctl_json("sinks", "list") if sink["type"] == "archive"]
+    [archive] = [sink for sink in broker.ctl_json("actions", "list") if sink["type"] == "archive"]
     assert archive["metrics"]["success"] == len(query(broker))
 
 

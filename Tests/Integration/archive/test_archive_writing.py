@@ -75,7 +75,7 @@ def test_queued_rows_of_a_removed_archive_reach_another_action_as_lines(sluice, 
     out["actions"] = {"file": {"out": {"path": "out.jsonl"}}}
     broker = sluice(rules={**archives(flow={"events": False}), "out.yaml": to_yaml(out)})
     [sink] = [sink["id"] for sink in broker.ask("sinks list") if sink["id"].startswith("archive:")]
-    broker.ctl("sinks", "pause", sink)
+    broker.ctl("actions", "pause", sink)
     client(broker, "device").publish("t/1", BINARY, qos=1)
     broker.kill()
     broker.write_rules("archive.yaml", "version: 1\n")

@@ -7,6 +7,7 @@ import pytest
 
 from support.api import serve_cluster
 from support.cluster import name
+from support.terminal import table_rows
 from support.waiting import wait_for
 
 SINK = "http:hook~1"
@@ -68,20 +69,20 @@ def test_counters_and_requests_are_those_of_all_nodes_that_answer(site):
     names, counts = [name(node) for node in site.nodes], site.each("success")
     total, responses = sum(counts), sum(site.each("requests.responses.2xx"))
 
-    shown = second.ctl_json("sinks", "show", "hook")
+    shown = second.ctl_json("actions", "show", "hook")
     assert (sorted(shown["senders"]), shown["sender"]) == (names, shown["senders"][0])
     assert (shown["metrics"]["success"], shown["rules"][0]["metrics"]["success"]) == (total, total)
     assert shown["requests"]["responses"]["2xx"] == sum(shown["requests"]["buckets"]) == responses
     assert "missing_nodes" not in shown
-    [line] = third.ctl("sinks", "list").stdout.splitlines()
-    assert f"success={total}," in line and f"senders={' '.join(shown['senders'])}," in line
+    [row] = table_rows(third.ctl("actions", "list").stdout)
+    assert (row["Delivered"], row["Sender"]) == (str(total), " ".join(shown["senders"]))
     assert sorted(first.api.get("sinks/hook")["senders"]) == names
     for rule in (third.ctl_json("rules", "show", "hook"), *second.ctl_json("rules", "list")):
         assert (rule["metrics"]["matched"], rule["actions"][0]["success"]) == (site.published, total)
-    parts = first.ctl_json("sinks", "show", "hook", "--all-nodes")
+    parts = first.ctl_json("actions", "show", "hook", "--all-nodes")
     assert [(part["node"], part["metrics"]["success"]) for part in parts] == list(zip(names, counts, strict=True))
 
-    log = first.ctl_json("sinks", "deliveries", "hook")
+    log = first.ctl_json("actions", "deliveries", "hook")
     assert {entry["id"] for entry in log} == {request.headers["Webhook-Id"] for request in site.receiver.accepted}
     assert {entry["node"] for entry in log} == set(names)
     assert [entry["at"] for entry in log] == sorted((entry["at"] for entry in log), reverse=True)
@@ -90,14 +91,14 @@ def test_counters_and_requests_are_those_of_all_nodes_that_answer(site):
     assert site.receiver.accepted[-1].headers["Webhook-Id"] == elsewhere
 
     third.kill()
-    result = first.ctl("sinks", "show", "hook", "--json")
+    result = first.ctl("actions", "show", "hook", "--json")
     shown = json.loads(result.stdout)
     assert (shown["missing_nodes"], shown["metrics"]["success"]) == ([names[2]], sum(counts[:2]))
     assert names[2] in result.stderr
-    for command in ("sinks deliveries", "sinks retry", "rules show"):
+    for command in ("actions deliveries", "actions retry", "rules show"):
         assert names[2] in first.ctl(*command.split(), "hook").stderr, command
     assert first.api.request("POST", "actions/hook/retry").status == 503
-    assert first.ctl("sinks", "show", "nothing", check=False).returncode == 4
+    assert first.ctl("actions", "show", "nothing", check=False).returncode == 4
 
 
 def test_the_backlog_is_counted_once_and_skip_and_retry_reach_every_sender(site):
@@ -112,7 +113,7 @@ def test_the_backlog_is_counted_once_and_skip_and_retry_reach_every_sender(site)
         }
 
     wait_for(lambda: len(failing()) == SENDERS and not any(site.each("inflight")) and sum(site.each("queuing")) == KEYS)
-    shown = second.ctl_json("sinks", "show", "hook")
+    shown = second.ctl_json("actions", "show", "hook")
     assert (shown["cluster_queued"], shown["metrics"]["queuing"] + shown["metrics"]["inflight"]) == (KEYS, KEYS)
     assert "500" in shown["last_error"]
     assert third.api.get("sinks/hook")["queued"] == KEYS
@@ -124,6 +125,6 @@ def test_the_backlog_is_counted_once_and_skip_and_retry_reach_every_sender(site)
     site.wait_for_backlog(KEYS - SENDERS)
     wait_for(lambda: not any(site.each("inflight")))
     site.status = 200
-    second.ctl("sinks", "retry", "hook")
+    second.ctl("actions", "retry", "hook")
     site.wait_for_backlog(0)
     assert sum(site.each("failed")) == SENDERS

@@ -343,14 +343,14 @@ def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiv
 def test_an_action_keeps_its_backlog_and_its_pause(site, faulty_receiver):
     receiver = faulty_receiver()
     with under_load(site, site.cores[0], receiver) as load:
-        [sink] = [sink["name"] for sink in site.cores[0].ctl_json("sinks", "list")]
-        site.cores[0].ctl("sinks", "pause", sink)
+        [sink] = [sink["name"] for sink in site.cores[0].ctl_json("actions", "list")]
+        site.cores[0].ctl("actions", "pause", sink)
         for node in site.nodes:
             upgrade(node)
             wait_until_ready(site)
             load.wait_for_progress()
         assert all(node.ask("sinks show", sink)["paused"] for node in site.nodes)
-        site.cores[0].ctl("sinks", "resume", sink)
+        site.cores[0].ctl("actions", "resume", sink)
 
 
 def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_receiver):

@@ -335,13 +335,13 @@ def test_the_dead_letters_of_all_senders_are_replayed_from_one_node(nodes, webho
     action.publish(make_rows(range(2)))
 
     def counts() -> set[int]:
-        options = ("--replicated=included", f"--sink={action.sink}")
+        options = ("--replicated=included", f"--action={action.sink}")
         return {sum(group["count"] for group in node.ask("dlq list", *options)) for node in nodes}
 
     wait_for(lambda: counts() == {len(action.published)}, what=counts)
     assert set(map(sender, action.receiver.seen)) == CORES
     action.answer = lambda request: None
-    assert nodes[1].ctl_json("dlq", "replay", "--sink", action.sink)["replayed"] == len(action.published)
+    assert nodes[1].ctl_json("dlq", "replay", "--action", action.sink)["replayed"] == len(action.published)
     action.check_delivery()
     wait_for(lambda: counts() == {0}, what=counts)
 

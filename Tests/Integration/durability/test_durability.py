@@ -564,11 +564,11 @@ def test_who_has_waited_for_the_disk_does_not_wait_for_a_full_sink_of_other_topi
 
     def feed_until_held():
         feeder.send(feeder.publish_packet("h", b'{"n":1}') * 100)
-        return "holding publishers" in broker.ctl("sinks", "list").stdout
+        return "holding publishers" in broker.ctl("actions", "list").stdout
     wait_for(feed_until_held, 30, "a full sink")
     with behind_its_disk(broker, publisher, topic):
         pass
-    assert "holding publishers" in broker.ctl("sinks", "list").stdout
+    assert "holding publishers" in broker.ctl("actions", "list").stdout
 
 
 def test_a_disk_that_stands_still_does_not_stop_qos_0_to_a_shared_group(syncing, client, topic):

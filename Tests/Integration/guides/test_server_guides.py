@@ -144,7 +144,7 @@ def test_mqtt_bridge(sluice, client, closing):
     wait_for(lambda: broker.ask("sources list")[0]["status"] == "connected")
     tests, _, sources = run(blocks("guide/mqtt-bridge", "sh")[0], broker)
     assert "2 passed" in tests
-    assert "mqtt:commands, status=connected" in sources
+    assert "mqtt:commands  connected" in sources
     assert operator.message().payload == b"21.5"
 
     everything = {0x01: 1, 0x03: "text/plain", 0x08: "reply/1", 0x09: b"\0\xff", 0x26: [("a", "1"), ("a", "2")]}

@@ -19,7 +19,7 @@ def test_rules_and_sinks_are_listed_and_shown(sluice, client):
         client(broker).publish("k/a", b'{"n":1}', qos=1)
     listed = broker.ctl("rules", "list").stdout
     assert "keep" in listed and "again" in listed
-    assert "file:keep" in broker.ctl("sinks", "list").stdout
+    assert "file:keep" in broker.ctl("actions", "list").stdout
     shown = broker.ctl("rules", "show", "keep").stdout
     assert "keep" in shown and "matched" in shown and 'FROM "k/#"' in shown
     wait_for(lambda: broker.sink("file:keep")["success"] == 3, 5, lambda: f"3 successes in {broker.sink('file:keep')}")
@@ -29,7 +29,7 @@ def test_rules_and_sinks_are_listed_and_shown(sluice, client):
 
 def test_json_output_is_json_and_nothing_else(sluice):
     broker = sluice(rules={"f.yaml": file_rule("keep", "k/#")})
-    for words in (["status"], ["rules", "list"], ["rules", "show", "keep"], ["sinks", "list"], ["sinks", "show", "file:keep"]):
+    for words in (["status"], ["rules", "list"], ["rules", "show", "keep"], ["actions", "list"], ["actions", "show", "file:keep"]):
         result = broker.ctl(*words, "--json")
         assert json.loads(result.stdout), words
         assert not result.stderr
@@ -46,7 +46,7 @@ def test_the_last_error_of_a_rule_is_shown(sluice, client):
 
 def test_an_unknown_rule_or_sink_is_an_error(sluice):
     broker = sluice(rules={"f.yaml": file_rule("keep", "k/#")})
-    for words in (["rules", "show", "kept"], ["sinks", "show", "file:kept"]):
+    for words in (["rules", "show", "kept"], ["actions", "show", "file:kept"]):
         result = broker.ctl(*words, check=False)
         assert result.returncode not in (0, 3), words
         assert "kept" in result.stdout + result.stderr

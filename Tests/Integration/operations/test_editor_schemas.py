@@ -25,7 +25,7 @@ UNUSUAL = {
     "rules": [
         "x-anchors: {a: 1}\nrules: {r: {sql: s, x-note: 1, enabled: '${env:ON}', max_hops: '4', actions: 'http:a'}}",
         "rule_engine: {rules: {r: {sql: s, actions: [{function: console}, {console: null}]}}}",
-        "sinks: {webhook: {a: {fallback_actions: [{kind: reference, type: file, name: f}], order: CLIENT}}}",
+        "actions: {webhook: {a: {fallback_actions: [{kind: reference, type: file, name: f}], order: CLIENT}}}",
         "archive: {a: {path: a.jsonl, topics: a/#, sample: 0.5}}",
         "archive: {a: {on_change: {fields: [a], deadband: {a: 2%}}}, b: {on_change: {fields: a, deadband: 1}}}",
         "rules: {r: {window: {timezone: '+08:00', revise: 1d, max_values: 9}, state: {ttl: infinity}}}",

@@ -56,7 +56,7 @@ def test_rules_and_actions_fail_and_recover(sluice, client, faulty_receiver):
     assert "400" in health["message"] and health["dead_letters"] == 3
     assert (
         f"Health:\n  failing (deliveries_failing): {health['message']}\n  Next: "
-        in node.ctl("sinks", "show", "body").stdout
+        in node.ctl("actions", "show", "body").stdout
     )
     assert "s3cret" not in str(becomes(api.role("viewer"), "rules/body", "failing", "action_failing"))
     assert "400" in becomes(api.role("viewer"), "sinks/body", "failing", "deliveries_failing")["message"]
@@ -71,7 +71,7 @@ def test_rules_and_actions_fail_and_recover(sluice, client, faulty_receiver):
     device.publish("body", b'{"n": 1}', 1)
     wait_for(lambda: node.sink("http:body~1")["success"] == 2)
     assert "not delivered: HTTP status 400" in becomes(api, "sinks/body", "degraded", "rows_lost")["message"]
-    node.ctl("sinks", "pause", "body")
+    node.ctl("actions", "pause", "body")
     becomes(api, "rules/body", "paused", "action_paused")
 
 
@@ -146,4 +146,4 @@ def test_every_node_gives_the_verdict_of_the_cluster(cluster, client, faulty_rec
     for path in ("rules/body", "sinks/body", "listeners/tcp:default"):
         assert becomes(nodes[0].api, path, "unknown", "node_missing")["missing_nodes"] == [missing]
     assert becomes(nodes[0].api, "rules/wildcard", "failing", "republish_failing")["missing_nodes"] == [missing]
-    assert "health=unknown" in nodes[0].ctl("sinks", "list").stdout
+    assert " unknown " in nodes[0].ctl("actions", "list").stdout

@@ -41,8 +41,8 @@ def test_short_forms_go_by_their_names(sluice, faulty_receiver):
         client.publish("t", "x", qos=1)
     wait_for(lambda: alarms(node))
     message = wait_for(lambda: node.ctl_json("dlq", "show"))[0]["message_id"]
-    commands = ["rules list", "rules show orders", "sinks list", "sinks show orders", "sinks pause orders"]
-    commands += ["sinks resume orders", "sinks show nothing", "dlq list", "dlq show --sink orders"]
+    commands = ["rules list", "rules show orders", "actions list", "actions show orders", "actions pause orders"]
+    commands += ["actions resume orders", "actions show nothing", "dlq list", "dlq show --action orders"]
     results = [node.ctl(*command.split(), check=False) for command in commands]
     results += [run(node, "trace", "message", message)]
     results += [run_sluice("rules", "explain", "orders", "--from", str(node.folder / "rules"))]
@@ -56,7 +56,7 @@ def test_short_forms_go_by_their_names(sluice, faulty_receiver):
     node.write_rules("b.yaml", """rules: {orders: {sql: 'SELECT * FROM "t"', actions: [console: {}]}}""")
     node.ctl("rules", "reload")
     assert re.findall(r"id=(\w+)", node.ctl("rules", "list").stdout) == ["flow", "orders_WH_D", "orders"]
-    assert "id=http:orders_WH_D~1," in node.ctl("sinks", "list").stdout
+    assert "\nhttp:orders_WH_D~1 " in node.ctl("actions", "list").stdout
 
 
 def test_joins_and_leaves_are_logged_and_only_a_failure_is_a_node_down(cluster):

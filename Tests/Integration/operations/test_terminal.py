@@ -15,7 +15,7 @@ from support.api import brokers
 from support.broker import ROOT, binary, clean_environment, free_port, run_sluice
 from support.cluster import cores, name
 from support.mqtt import Client
-from support.terminal import on_terminal, open_terminal
+from support.terminal import on_terminal, open_terminal, table_rows
 from support.waiting import wait_for
 
 LONG = "x" * 150
@@ -79,13 +79,16 @@ def test_a_variable_chooses_the_form(node):
     assert refused.returncode == 2 and "plain or terminal" in refused.stderr
 
 
-def test_actions_is_another_name_for_sinks(node):
-    for group in ("actions", "sinks"):
-        assert node.ctl(group, "list").stdout.startswith("Sink{id=hook, ")
-        assert f"USAGE: sluice ctl {group} show " in node.ctl(group, "show", check=False).stderr.replace(
-            "Usage", "USAGE"
-        )
-    assert 'did you mean "actions list"' in node.ctl("action", "list", check=False).stderr
+def test_a_piped_list_that_emqx_lacks_is_a_table_with_all_columns(node):
+    command = ("ctl", "actions", "list", "--config", str(node.config))
+    [row] = table_rows(run_sluice(*command, env=clean_environment(COLUMNS="20")).stdout)
+    assert (row["Action"], row["Type"]) == ("hook", "http")
+
+
+@pytest.mark.parametrize("group", ["action", "sinks"])
+def test_an_unknown_command_leads_to_the_right_one(node, group):
+    result = node.ctl(group, "list", check=False)
+    assert result.returncode == 2 and 'did you mean "actions list"' in result.stderr
 
 
 def test_a_group_without_a_subcommand_lists_them(node):

@@ -257,13 +257,13 @@ def test_queued_rows_and_dead_letters_are_rendered_again_with_their_format(sluic
     device = client(broker)
     device.publish("cbor/a", reading(7, blob=BINARY), 1)
     wait_for(lambda: broker.ask("dlq list"), 20, "the dead letter")
-    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("actions", "pause", "http:hook")
     device.publish("cbor/a", reading(8), 1)
     broker.terminate()
 
     body = {"level": "${payload.battery.level}", "again": "${nested.raw.battery.level}", "bytes": "${payload}"}
     broker.write_rules("r.yaml", files("/new", body=body))
-    broker.start().ctl("sinks", "resume", "http:hook")
+    broker.start().ctl("actions", "resume", "http:hook")
     assert rows(receiver, "new", 1) == [{"level": 8, "again": 8, "bytes": b64(reading(8))}]
 
     broker.write_rules("r.yaml", files("/new", {}, body=body))

@@ -397,7 +397,7 @@ def test_a_dead_letter_keeps_its_names_after_a_rebirth(sluice, client):
     wait_for(lambda: broker.ask("dlq show"))
     broker.write_rules("plant.yaml", rule_file()["plant.yaml"])
     broker.ask("rules reload")
-    broker.ctl("dlq", "replay", "--sink", "metrics")
+    broker.ctl("dlq", "replay", "--action", "metrics")
     assert edge.rows() == [("flow", 7)]
 
 

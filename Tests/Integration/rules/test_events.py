@@ -320,7 +320,7 @@ def test_a_sink_that_is_not_reachable_is_an_alarm_until_it_is(sluice, client, fa
     assert alarm["name"] == "action:http:hook" and alarm["activated"] is True and alarm["node"] == "sluice@127.0.0.1"
     assert alarm["details"] == {"resource_id": "action:http:hook", "reason": "resource_down"}
     assert alarm["message"].startswith("the action http:hook cannot deliver: ") and "deactivate_at" not in alarm
-    assert "name=action:http:hook, activated=true" in broker.ctl("alarms", "list").stdout
+    assert ["action:http:hook", "active"] in [line.split()[:2] for line in broker.ctl("alarms", "list").stdout.splitlines()]
     assert broker.ctl("alarms", "history").stdout == "No alarms.\n"
     faulty_receiver(port=receiver.port)
     over = wait_for(lambda: broker.ctl_json("alarms", "history"), 15, "the end of the alarm")[0]

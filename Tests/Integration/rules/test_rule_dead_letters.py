@@ -76,13 +76,13 @@ def test_a_failed_message_survives_a_kill_and_is_replayed_for_its_rule_alone(slu
     assert json.loads(letter["request"]["body"])["n"] == 1
     result = broker.ctl("dlq", "replay", check=False)
     assert result.returncode == 1 and "3 left: the rule broken still fails with arithmetic" in result.stderr
-    assert broker.ctl("dlq", "replay", "--sink", "broken", "--to", "other", check=False).returncode == 1
+    assert broker.ctl("dlq", "replay", "--action", "broken", "--to", "other", check=False).returncode == 1
     assert broker.ask("dlq show")[0] == letter
 
     subscriber = client(broker)
     subscriber.subscribe("t/#", qos=1)
     edit(broker, broken=rule(CORRECT, hook), other=other)
-    assert broker.ctl("dlq", "replay", "--sink", "broken").stdout == "Replayed 3 dead letters.\n"
+    assert broker.ctl("dlq", "replay", "--action", "broken").stdout == "Replayed 3 dead letters.\n"
     wait_for(lambda: numbers(receiver, "/broken") == [1, 2, 3], what=lambda: receiver.accepted)
     assert groups(broker) == {}
     assert broker.rule("other")["matched"] == 0
@@ -249,7 +249,7 @@ def test_a_cluster_keeps_them_when_their_node_is_lost(cluster, client, faulty_re
     for node in others:
         listed = node.ctl_json("dlq", "list", "--with-rules")
         assert [(group["sink"], group["count"]) for group in listed] == [("rule:broken", 5)]
-    assert others[0].ctl_json("dlq", "list", "--sink", "broken") == listed
+    assert others[0].ctl_json("dlq", "list", "--action", "broken") == listed
     assert "rule:broken" in others[0].ctl("dlq", "list").stdout
     of_actions = others[0].ctl("dlq", "list", "--json")
     assert json.loads(of_actions.stdout) == [] and "5 dead letters of rules" in of_actions.stderr

@@ -37,7 +37,7 @@ def test_a_refused_row_survives_a_kill_and_is_replayed_by_the_changed_action(slu
     assert (letter["request"]["url"], json.loads(letter["request"]["body"])["n"]) == (receiver.url + "/hook", 4)
     assert broker.sink("http:hook")["failed"] == 5
     # An acknowledged row shows that the WAL has written all that came before it.
-    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("actions", "pause", "http:hook")
     publish(publisher, 1, first=5)
     broker.kill()
 
@@ -47,8 +47,8 @@ def test_a_refused_row_survives_a_kill_and_is_replayed_by_the_changed_action(slu
     )
     broker.start()
     assert broker.ctl("dlq", "replay", "--dry-run").stdout == "Would replay 5 dead letters.\n"
-    assert broker.ctl("dlq", "replay", "--sink", "http:hook").stdout == "Replayed 5 dead letters.\n"
-    broker.ctl("sinks", "resume", "http:hook")
+    assert broker.ctl("dlq", "replay", "--action", "http:hook").stdout == "Replayed 5 dead letters.\n"
+    broker.ctl("actions", "resume", "http:hook")
     wait_for(lambda: len(receiver.accepted) == 6, 10, "the queued row and the replayed ones")
     replayed = receiver.accepted[1:]
     assert [request.json for request in replayed] == [{"number": n} for n in range(5)]
@@ -99,11 +99,11 @@ def test_a_replayed_row_is_as_old_as_its_replay_after_a_restart(sluice, client, 
     broker = sluice(rules={"hook.yaml": rule(receiver.url)["hook.yaml"].replace("max_bytes: 64MB", "max_age: 8s")})
     publish(client(broker), 1)
     wait_for_letters(broker, {("http:hook", "max_age"): 1})
-    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("actions", "pause", "http:hook")
     broker.ctl("dlq", "replay")
     broker.terminate()
     statuses[0] = 200
-    broker.start().ctl("sinks", "resume", "http:hook")
+    broker.start().ctl("actions", "resume", "http:hook")
     wait_for(lambda: receiver.accepted, 10, "the replayed row")
 
 
@@ -116,7 +116,7 @@ def test_filters_select_what_is_listed_and_purged(sluice, client, faulty_receive
     assert groups(broker, "--since=1h") == everything
     assert groups(broker, "--until=1h") == {}
     assert broker.ctl_json("dlq", "purge", "--cause", "410", "--dry-run") == {"purged": 4, "dry_run": True}
-    for bad in (["--since", "yesterday"], ["--sink", ""], ["--sink", "http:other"], ["12345"]):
+    for bad in (["--since", "yesterday"], ["--action", ""], ["--action", "http:other"], ["12345"]):
         assert broker.ctl("dlq", "purge", *bad, check=False).returncode != 0
     assert groups(broker) == everything
     assert broker.ctl_json("dlq", "purge", "--cause", "410")["purged"] == 4

@@ -88,7 +88,7 @@ def test_a_replayed_row_that_was_a_webhooks_dead_letter_and_is_resent(with_histo
     other = {"version": 1, "rules": {"other": {"sql": 'SELECT * FROM "none"', "actions": [influxdb(server)]}}}
     broker.write_rules("other.yaml", to_yaml(other))
     broker.ask("rules reload")
-    broker.ctl("dlq", "replay", "--sink", "r", "--to", "influxdb:other~1")
+    broker.ctl("dlq", "replay", "--action", "r", "--to", "influxdb:other~1")
     check_times(server, times[:1])
     logged = wait_for(lambda: broker.api.get("actions/influxdb:other~1/deliveries")["data"])[0]
     broker.api.post("actions/influxdb:other~1/resend", {"webhook_id": logged["id"]})

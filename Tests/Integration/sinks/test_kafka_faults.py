@@ -119,7 +119,7 @@ def test_the_action_is_disconnected_while_all_partitions_fail(sluice, client, cl
     node = sluice(rules=rules(kafka, timeout={"total": "1h"}))
     publish(client(node), range(3))
     wait_for_alarm(node, SINK, "cannot deliver", "NOT_ENOUGH_REPLICAS")
-    assert "NOT_ENOUGH_REPLICAS" in node.ctl_json("sinks", "deliveries", SINK)[0]["error"]
+    assert "NOT_ENOUGH_REPLICAS" in node.ctl_json("actions", "deliveries", SINK)[0]["error"]
     kafka.judge = lambda batch: 0
     wait_for_records(kafka, DEVICES, range(3))
 

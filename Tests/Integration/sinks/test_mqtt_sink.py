@@ -323,7 +323,7 @@ def test_many_refused_topics_of_a_client_take_few_round_trips(bridge, client):
         for number in range(15):
             publisher.publish_all(f"in/{number}", "xx", 1)
         wait_for_counters(broker, SINK, failed=30)
-    transfers = broker.ctl_json("sinks", "deliveries", SINK)
+    transfers = broker.ctl_json("actions", "deliveries", SINK)
     assert sorted(transfer["rows"] for transfer in transfers) == [1, 1, 14, 14, 30]
 
 

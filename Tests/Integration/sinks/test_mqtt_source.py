@@ -13,6 +13,7 @@ from support.mosquitto import Mosquitto
 from support.mqtt import encode_properties, packet, text
 from support.mqtt_cloud import Cloud
 from support.servers import FAST, wait_for_alarm
+from support.terminal import table_rows
 from support.waiting import wait_for
 
 FROM = 'FROM "$bridges/mqtt:down"'
@@ -35,6 +36,10 @@ def rules(remote, *actions, topic="down/#", connector=None, source=None, **rule)
 
 def source(node):
     return node.ask("sources list")[0]
+
+
+def listed(node):
+    return table_rows(node.ctl("sources", "list").stdout)[0]
 
 
 def wait_for_status(node, status="connected"):
@@ -78,7 +83,7 @@ def test_a_rule_reads_the_columns_and_republishes(sluice, client, remote):
     }
     assert (row["pub_props"]["User-Property"], len(row["id"])) == ({"a": "b"}, 32)
     assert abs(row["message_received_at"] - row["timestamp"]) < 60_000
-    wait_for(lambda: "status=connected, received=1" in broker.ctl("sources", "list").stdout)
+    wait_for(lambda: listed(broker)["Status"] == "connected" and listed(broker)["Received"] == "1")
 
 
 def test_no_message_is_lost_when_the_node_or_the_other_broker_ends(sluice, faulty_receiver, remote):
@@ -197,7 +202,8 @@ def test_a_lost_session_is_reported_after_a_restart_of_either_side(sluice, closi
     wait_for_status(broker)
     remote.stop()
     remote.start()
-    wait_for(lambda: "lost its session), received=0, sessions_lost=2" in broker.ctl("sources", "list").stdout)
+    wait_for(lambda: (row := listed(broker))["Sessions lost"] == "2" and "lost its session" in row.get("Reason", ""))
+    assert listed(broker)["Received"] == "0"
 
 
 def test_an_invalid_property_is_removed(sluice, client, closing):

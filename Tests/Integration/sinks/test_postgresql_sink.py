@@ -18,6 +18,7 @@ from support.mqtt import unique
 from support.postgres import PASSWORD, Postgres, pgbouncer
 from support.servers import FAST, full_batches, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.slow_link import SlowLink
+from support.terminal import table_rows
 from support.waiting import wait_for
 
 SINK = "pgsql:out~1"
@@ -117,7 +118,7 @@ def test_bad_rows_become_dead_letters_alone_and_are_replayed(start, client, data
     assert "private" not in broker.output
 
     database.sql(f"DROP TABLE {table}; CREATE TABLE {table} (n bytea)")
-    broker.ctl("dlq", "replay", "--sink", SINK)
+    broker.ctl("dlq", "replay", "--action", SINK)
     wait_for(lambda: database.sql(f"SELECT count(*) FROM {table}") == "5")
 
 
@@ -244,7 +245,7 @@ def test_rows_without_effect_are_counted_traced_and_reported(start_several, clie
     for name, unaffected in {"insert": 20, "allowed": 20, "update": 30, "select": 0}.items():
         wait_for_counters(broker, sink(name), success=30, unaffected=unaffected)
     wait_for(lambda: sorted(alarms(broker)) == [f"rows_unaffected:{sink(name)}" for name in ("insert", "update")])
-    assert "unaffected=20" in broker.ctl("sinks", "list").stdout
+    assert "20" in [row["Unaffected"] for row in table_rows(broker.ctl("actions", "list").stdout)]
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as page:
         assert 'sluice_action_unaffected_total{id="pgsql:insert~1"} 20' in page.read().decode()
     wait_for(lambda: len(published(query(broker))) == 30)

@@ -196,7 +196,7 @@ def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, 
     publish(client(nodes[0], "c"), range(20))
     leader = holder(nodes, 20)
     follower = next(node for node in nodes if node is not leader)
-    follower.ctl("sinks", "pause", SINK)
+    follower.ctl("actions", "pause", SINK)
     wait_for(lambda: leader.ask("sinks show", SINK)["paused"], 10, "the pause on the leader")
     install(rule("renamed", outage.url))
     wait_for(lambda: all(rule_ids(node) == ["renamed"] for node in nodes), 15, "the renamed rule")
@@ -207,7 +207,7 @@ def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, 
     destroy(leader, nodes)
     holder(nodes, 40, "http:renamed~1")
     assert receiver.seen == []
-    follower.ctl("sinks", "resume", "http:renamed~1")
+    follower.ctl("actions", "resume", "http:renamed~1")
     wait_for_rows(receiver, {"c": list(range(40))})
     assert len(receiver.seen) == 40
 

@@ -29,7 +29,7 @@ def test_a_missing_partition_costs_few_rows_and_its_repair_frees_the_others(slui
     wait_for(lambda: broker.ask("sinks deliveries", POSTGRES)[0]["attempt"] > 5)
     client(broker).publish("in/a", LATE, qos=1)
     wait_for_counters(broker, POSTGRES, success=1, failed=16)
-    attempt = broker.ctl_json("sinks", "deliveries", POSTGRES)[0]["attempt"]
+    attempt = broker.ctl_json("actions", "deliveries", POSTGRES)[0]["attempt"]
     wait_for(lambda: broker.ask("sinks deliveries", POSTGRES)[0]["attempt"] > attempt + 5)
     database.sql("CREATE TABLE today PARTITION OF t FOR VALUES FROM (20) TO (30)")
     wait_for_counters(broker, POSTGRES, success=79, failed=22)

@@ -89,7 +89,7 @@ def test_a_backlog_survives_a_kill_and_follows_an_edit_to_another_server(sluice,
     target.wait_for({"a": list(range(1600))})
     wait_for(lambda: alarms(broker) == [])
     wait_for_counters(broker, target.sink, queuing=0, failed=0)
-    entry = broker.ctl_json("sinks", "deliveries", target.sink)[0]
+    entry = broker.ctl_json("actions", "deliveries", target.sink)[0]
     assert (entry["outcome"], entry["clientid"]) == ("delivered", "a")
     assert entry["rows"] > 1
 
@@ -136,7 +136,7 @@ def test_the_api_probes_creates_and_tests_an_action(sluice, target):
     wait_for(lambda: api.get(f"actions/{sink}")["status"] == "connected")
 
     row = json.dumps({"clientid": "tester", "payload": "7"})
-    assert node.ctl_json("sinks", "test", sink, "--row", row)["response"]["outcome"] == "delivered"
+    assert node.ctl_json("actions", "test", sink, "--row", row)["response"]["outcome"] == "delivered"
     api.post("rules", {"id": "r", "sql": 'SELECT * FROM "in/#"', "actions": [sink]}, status=201)
     api.publish("in/a", "8", qos=1, clientid="rest")
     wait_for(lambda: api.get(f"actions/{sink}/metrics")["metrics"]["success"] == 1)

@@ -29,8 +29,8 @@ def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buf
     found = wait_for(lambda: alarm(broker, "rows_lost:http:hook"), 20, "the alarm")
     assert reason in found["message"]
     broker.wait_for_output(re.escape(line))
-    assert reason in broker.ctl("sinks", "show", "http:hook").stdout
-    assert "losing rows" in broker.ctl("sinks", "list").stdout
+    assert reason in broker.ctl("actions", "show", "http:hook").stdout
+    assert "losing rows" in broker.ctl("actions", "list").stdout
 
 
 def test_rows_that_are_refused_for_good_are_an_alarm(sluice, client, faulty_receiver):
@@ -52,6 +52,6 @@ def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_rec
     found = wait_for(lambda: alarm(broker, "publishers_held:http:hook"), 30, "the alarm")
     assert "publishers are paused" in found["message"]
     broker.wait_for_output("are paused until space is available")
-    assert "holding publishers" in broker.ctl("sinks", "list").stdout
+    assert "holding publishers" in broker.ctl("actions", "list").stdout
     faulty_receiver(port=receiver.port)
     wait_for(lambda: not alarm(broker, "publishers_held:http:hook"), 30, "the end of the alarm")

@@ -26,7 +26,7 @@ def test_rows_follow_a_rule_that_is_renamed_also_over_kill_9(sluice, client, fau
     publish(client(broker, "p"), "h/a", 50)
     wait_for(lambda: broker.ask("sinks list")[0]["status"] == "disconnected", 10, "the sink to notice")
     broker.write_rules("r.yaml", rule("after"))
-    wait_for(lambda: broker.ctl("sinks", "show", "http:after~1", check=False).returncode == 0, 5, "the new rule")
+    wait_for(lambda: broker.ctl("actions", "show", "http:after~1", check=False).returncode == 0, 5, "the new rule")
     wait_for(lambda: broker.sink("http:after~1")["queuing"] == 50, 15, "the rows at the new name")
     publish(client(broker, "p"), "h/a", 50, first=50)
     broker.kill()

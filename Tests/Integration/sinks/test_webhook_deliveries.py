@@ -16,12 +16,12 @@ def test_successes_do_not_push_a_failure_out_of_the_log(sluice, client, faulty_r
     broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker), 150)
     wait_for(lambda: broker.sink("http:hook")["success"] == 149, 15, "149 deliveries")
-    log = broker.ctl_json("sinks", "deliveries", "http:hook")
+    log = broker.ctl_json("actions", "deliveries", "http:hook")
     assert [entry["status"] for entry in log] == [200] * 100 + [302]
     assert (log[-1]["location"], log[-1]["message_id"]) == ("/login", receiver.seen[0].json["id"])
     assert log[-1]["timings_ms"]["total"] > 0
     for command in ("show", "deliveries"):
-        text = broker.ctl("sinks", command, "http:hook").stdout
+        text = broker.ctl("actions", command, "http:hook").stdout
         assert "/login" in text and "请登录" in text and "\x1b" not in text
 
 
@@ -34,9 +34,9 @@ def test_a_secret_that_the_receiver_echoes_is_masked(sluice, client, faulty_rece
     publish(client(broker), 1)
     wait_for(lambda: broker.ask("dlq list"), 10, "a dead letter")
     for command in (
-        "sinks show hook",
-        "sinks deliveries hook",
-        "sinks test hook",
+        "actions show hook",
+        "actions deliveries hook",
+        "actions test hook",
         "dlq list",
         "dlq show",
         "dlq show --json",
@@ -50,12 +50,12 @@ def test_a_secret_that_the_receiver_echoes_is_masked(sluice, client, faulty_rece
 def test_a_paused_sink_buffers_its_rows_over_a_restart(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
-    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("actions", "pause", "http:hook")
     publish(client(broker), 10)
     broker.terminate()
     assert broker.start().ask("sinks show", "http:hook")["paused"]
     holds_for(lambda: not receiver.seen, 0.3, "no request")
-    broker.ctl("sinks", "resume", "http:hook")
+    broker.ctl("actions", "resume", "http:hook")
     wait_for(lambda: [request.json["n"] for request in receiver.seen] == list(range(10)), 10, "10 rows in order")
 
 
@@ -77,7 +77,7 @@ def test_the_pause_of_a_removed_sink_is_forgotten(sluice, client, faulty_receive
     receiver = faulty_receiver()
     text = webhook_rule("hook", "h/#", receiver.url)
     broker = sluice(rules={"hook.yaml": text})
-    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("actions", "pause", "http:hook")
     broker.write_rules("hook.yaml", "version: 1\n")
     broker.ctl("rules", "reload")
     broker.terminate()
@@ -89,10 +89,10 @@ def test_the_pause_of_a_removed_sink_is_forgotten(sluice, client, faulty_receive
 def test_a_test_request_is_sent_once_and_leaves_no_dead_letter(sluice, faulty_receiver):
     receiver = faulty_receiver(lambda request, n: 503 if n else None)
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
-    assert broker.ctl_json("sinks", "test", "http:hook", "--row", '{"n":7}')["response"]["status"] == 200
+    assert broker.ctl_json("actions", "test", "http:hook", "--row", '{"n":7}')["response"]["status"] == 200
     assert receiver.seen[0].json == {"n": 7}
-    failed = broker.ctl("sinks", "test", "http:hook", check=False)
+    failed = broker.ctl("actions", "test", "http:hook", check=False)
     assert failed.returncode != 0 and "503" in failed.stderr
-    assert broker.ctl("sinks", "test", "http:hook", "--row", "[1", check=False).returncode != 0
+    assert broker.ctl("actions", "test", "http:hook", "--row", "[1", check=False).returncode != 0
     holds_for(lambda: len(receiver.seen) == 2, 0.3, "no retry")
     assert broker.ask("dlq list") == []

@@ -72,18 +72,18 @@ def test_an_ambiguous_edit_parks_the_rows_unless_the_webhooks_have_names(sluice,
         return [webhook(f"{outage.url}/{path}") | ({"name": path[0]} if is_named else {}) for path in paths]
 
     node = sluice(rules={"r.yaml": document(actions("a1", "b1"))})
-    node.ctl("sinks", "pause", "a" if is_named else "http:r~1")
+    node.ctl("actions", "pause", "a" if is_named else "http:r~1")
     outage.status = 200
     publish(client(node, "c"), range(5))
     wait_for(lambda: node.sink("http:r~2")["success"] == 5)
     install(node, actions("b2", "a2"))
     if is_named:
-        node.ctl("sinks", "resume", "a")
+        node.ctl("actions", "resume", "a")
     else:
         wait_for(lambda: any(alarm.startswith("action_removed:http:r~1@") for alarm in alarms(node)))
         assert [(cause, count) for (_, cause), count in dead_letters(node).items()] == [("action_removed", 5)]
         assert node.ctl("dlq", "replay", check=False).returncode == 1
-        assert node.ctl_json("dlq", "replay", "--sink", "r", "--to", "http:r~2")["replayed"] == 5
+        assert node.ctl_json("dlq", "replay", "--action", "r", "--to", "http:r~2")["replayed"] == 5
     wait_for(lambda: arrived(outage, "/a2") == list(range(5)))
     assert arrived(outage, "/b2") == []
     wait_for(lambda: not alarms(node))
@@ -121,7 +121,7 @@ def test_a_removed_backlog_outlasts_the_dead_letter_bound_and_a_restart(sluice, 
     node.kill()
     node.start()
     assert dead_letters(node) == {("http:r~1", "action_removed"): 2000}
-    unknown = node.ctl("dlq", "list", "--sink", "typo", check=False)
+    unknown = node.ctl("dlq", "list", "--action", "typo", check=False)
     assert unknown.returncode != 0 and "http:r~1" in unknown.stderr
     outage.status = 200
     install(node, [webhook(outage.url)])
@@ -136,8 +136,8 @@ def test_removed_webhooks_of_one_position_keep_their_rows_apart(sluice, client, 
     install(node, actions[1:])
     install(node, actions[2:])
     wait_for(lambda: dead_letters(node) == {(f"http:r~1@{name}", "action_removed"): 3 for name in "ab"})
-    assert node.ctl_json("dlq", "purge", "--sink", "http:r~1")["purged"] == 0
-    assert node.ctl_json("dlq", "replay", "--sink", "a", "--to", "c")["replayed"] == 3
+    assert node.ctl_json("dlq", "purge", "--action", "http:r~1")["purged"] == 0
+    assert node.ctl_json("dlq", "replay", "--action", "a", "--to", "c")["replayed"] == 3
 
 
 def test_a_disabled_backlog_is_listed_and_can_be_paused(sluice, client, outage):
@@ -145,9 +145,9 @@ def test_a_disabled_backlog_is_listed_and_can_be_paused(sluice, client, outage):
     publish(client(node, "c"), range(5))
     install(node, [webhook(outage.url, enable=False)])
     wait_for(
-        lambda: [(one["status"], one["cluster_queued"]) for one in node.ctl_json("sinks", "list")] == [("disabled", 5)]
+        lambda: [(one["status"], one["cluster_queued"]) for one in node.ctl_json("actions", "list")] == [("disabled", 5)]
     )
-    node.ctl("sinks", "pause", "r")
+    node.ctl("actions", "pause", "r")
     install(node, [webhook(outage.url)])
     assert node.ask("sinks show", "r")["paused"]
 

@@ -197,9 +197,6 @@ def test_a_run_of_refusals_raises_an_alarm_until_a_success(sluice, client, fault
     assert "refusing rows" not in node.ask("sinks show", "r")["flags"]
     publish(publisher, "r", [1])
     message = alarm_message(node, "rows_refused:http:r~1")
-    line = node.ctl("actions", "list").stdout
-    fields = dict(field.split("=", 1) for field in line.strip().removesuffix("}").split(", "))
-    assert "refusing_rows" in fields["problems"].split() and "refusing" not in fields["status"]
     table = on_terminal(node, "actions", "list")
     assert "refusing rows" in table and "connect" not in table
     assert "HTTP status 400" in message and "dlq replay" in message
@@ -281,14 +278,14 @@ def test_retry_ends_every_back_off(sluice, client, faulty_receiver):
         publish(publisher, name, range(2))
     for name in actions:
         wait_for(lambda name=name: (node.api.get(f"sinks/{name}")["next_attempt_ms"] or 0) > 2_000_000, 10, name)
-    assert node.ctl_json("sinks", "retry", "delay") == {"id": "http:delay~1", "rows": 1, "paused": False}
+    assert node.ctl_json("actions", "retry", "delay") == {"id": "http:delay~1", "rows": 1, "paused": False}
     for name in list(actions)[1:]:
         node.api.post(f"actions/{name}/retry", status=204)
     for name in actions:
         wait_for_ends(node, name, 2, 0)
     node.ask("sinks pause", "delay")
-    assert "actions resume" in node.ctl("sinks", "retry", "delay").stdout
-    assert node.ctl("sinks", "retry", "nothing", check=False).returncode == 4
+    assert "actions resume" in node.ctl("actions", "retry", "delay").stdout
+    assert node.ctl("actions", "retry", "nothing", check=False).returncode == 4
     assert "sinks.retry" in str(node.api.get("audit"))
 
 

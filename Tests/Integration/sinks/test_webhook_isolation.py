@@ -79,7 +79,7 @@ def test_hanging_requests_hold_back_no_other_client(sluice, client, faulty_recei
 def test_a_stuck_row_is_named_and_can_be_skipped(sluice, client, faulty_receiver):
     receiver = faulty_receiver(refuse_poison)
     node = serve(sluice, rules=rule(receiver.url))
-    assert node.ctl("sinks", "skip", "r", check=False).returncode != 0
+    assert node.ctl("actions", "skip", "r", check=False).returncode != 0
     publish(client(node, "poisoned"), range(8))
     other = client(node, "other")
     wait_for(lambda: publish(other, [0]) or f"row_stuck:{SINK}" in alarms(node), 30)
@@ -143,5 +143,5 @@ def test_block_keeps_all_acknowledged_rows_and_drops_those_of_a_will(sluice, cli
 def test_a_sink_names_what_limits_its_rate(sluice, client, faulty_receiver, limit, answer, keys):
     node = sluice(rules=rule(faulty_receiver(lambda request, number: answer).url, **keys))
     publish(client(node, "c"), range(100))
-    wait_for(lambda: f"Limited by:\n  {limit}: " in node.ctl("sinks", "show", "r").stdout)
+    wait_for(lambda: f"Limited by:\n  {limit}: " in node.ctl("actions", "show", "r").stdout)
     node.kill()

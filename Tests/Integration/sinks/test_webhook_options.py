@@ -108,7 +108,7 @@ def test_a_compressed_response_is_decoded_up_to_the_limit(send, faulty_receiver)
     keys = {"headers": {"accept-encoding": "gzip"}, "success_when": "body.ok", "retry": {"max_attempts": 1}}
     broker = send(receiver.url, count=2, **keys)
     wait_for_counter(broker, "failed", 1)
-    too_long, delivered = broker.ctl_json("sinks", "deliveries", "http:r~1")
+    too_long, delivered = broker.ctl_json("actions", "deliveries", "http:r~1")
     assert (delivered["response"], too_long["response"][:20]) == ('{"ok":true}', '{"ok":true,"pad":"xx')
     assert broker.sink("http:r~1")["success"] == 1
     assert receiver.seen[0].headers["Accept-Encoding"] == "gzip"

@@ -135,7 +135,7 @@ def test_the_response_goes_to_the_response_topic_whatever_the_rule_selects(broke
         CORRELATION_DATA: b"\0-",
         USER_PROPERTY: [("status", "200")],
     }
-    broker.ctl("sinks", "test", "http:plain~1", "--row", '{"a":200,"b":"test"}')
+    broker.ctl("actions", "test", "http:plain~1", "--row", '{"a":200,"b":"test"}')
     wait_for_counts(broker, "plain", success=1, skipped=1)
     wait_for(lambda: broker.sink("http:off~1")["success"] == 1)
     assert "reply.success" not in broker.sink("http:off~1")
@@ -167,7 +167,7 @@ def test_a_failure_is_answered_and_a_long_response_is_not_cut(broker, device, to
     wait_for(lambda: [broker.sink("http:failing~1")[key] for key in ("success", "failed", "queuing")] == [3, 4, 0])
     wait_for(lambda: "replies_failed:http:failing~1" in alarms(broker))
 
-    broker.ctl("dlq", "replay", "--sink", "http:failing~1", "--cause", "404")
+    broker.ctl("dlq", "replay", "--action", "http:failing~1", "--cause", "404")
     assert device.message().properties[CORRELATION_DATA] == b"\0gone"
 
     ask(device, "quiet/1", topic, 404)
@@ -421,11 +421,11 @@ def test_a_row_stays_until_its_reply_is_committed(cluster, client, url, service_
     # stores those with QoS 0: they end, and only the last one is refused and tried again.
     online.subscribe("own/mixed")
     # Without a quorum, these commands apply to this node only, and exit with an error.
-    survivor.ctl("sinks", "pause", "http:mixed~1", check=False)
+    survivor.ctl("actions", "pause", "http:mixed~1", check=False)
     numbers = [0, 2, 4, 1]
     for number in numbers:
         ask(online, "mixed/1", "own/mixed", "\n", number)
-    survivor.ctl("sinks", "resume", "http:mixed~1", check=False)
+    survivor.ctl("actions", "resume", "http:mixed~1", check=False)
     wait_for_counts(survivor, "mixed", success=3)
     assert [reply.properties[CORRELATION_DATA] for reply in online.receive(3)] == [b"\x000", b"\x002", b"\x004"]
     online.nothing_came("own/online")

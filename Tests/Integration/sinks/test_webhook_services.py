@@ -77,7 +77,7 @@ class Hook:
         return json.dumps(self.broker.ask("sinks deliveries", self.id))
 
     def dead_letters(self) -> list[dict]:
-        return self.broker.ctl_json("dlq", "show", "--sink", self.id)
+        return self.broker.ctl_json("dlq", "show", "--action", self.id)
 
 
 def signing(scheme: str) -> dict:
@@ -178,7 +178,7 @@ def test_rows_that_always_meet_retry_when_are_isolated_and_named(broker, faulty_
     hook.publish("other", 1).wait_for(success=good + 1)
     hook.alarm("row_stuck")
     assert broker.ask("sinks show", hook.id)["status"] == "connected"
-    wait_for(lambda: broker.ctl("sinks", "skip", hook.id, check=False) and broker.sink(hook.id)["failed"] == len(bad))
+    wait_for(lambda: broker.ctl("actions", "skip", hook.id, check=False) and broker.sink(hook.id)["failed"] == len(bad))
     hook.wait_for(success=65 - len(bad))
 
 

@@ -70,7 +70,7 @@ def test_a_receiver_that_cannot_prove_itself_gets_nothing_and_the_messages_wait(
     counts = wait_for(lambda: (found := broker.sink("http:hook"))["retried"] >= 3 and found, 15, lambda: f"retries: {broker.sink('http:hook')}")
     assert counts["success"] == counts["failed"] == 0 and counts["queuing"] + counts["inflight"] == 5
     broker.wait_for_output(error, 10)
-    assert error.split("|")[-1] in str(broker.ctl_json("sinks", "show", "http:hook"))
+    assert error.split("|")[-1] in str(broker.ctl_json("actions", "show", "http:hook"))
     assert untrusted.seen == []
     # With the rule file mended it is believed.
     mended = "verify: verify_none" if certificate == "elsewhere" else f"cacertfile: {files['ca']}"

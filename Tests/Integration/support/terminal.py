@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import os
+import re
 import struct
 import subprocess
 import termios
@@ -28,3 +29,9 @@ def on_terminal(node, *arguments: str, columns=200, **variables: str) -> str:
                 shown += part
     assert process.returncode == 0, shown
     return shown.decode().replace("\r\n", "\n")
+
+
+def table_rows(text: str) -> list[dict[str, str]]:
+    """Returns the rows of a list's table by column title. Cells must not contain two spaces in a row."""
+    titles, *rows = (re.split(" {2,}", line.strip()) for line in text.splitlines())
+    return [dict(zip(titles, row, strict=False)) for row in rows]

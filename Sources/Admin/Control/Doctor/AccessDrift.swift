@@ -57,7 +57,7 @@ final class AccessDrift: Sendable {
     private func poll(_ plane: ControlPlane, on queue: any TaskQueue, previous: [AccessDifference]) {
         queue.async(afterMilliseconds: Self.interval) { [weak plane, self] in
             guard let plane, !isStopped.load(ordering: .relaxed) else { return }
-            // A node that is down has its own alarm, and one of version 0.4 does not have the operation.
+            // A node that is down has its own alarm.
             let answers =
                 (try? plane.gather(Self.fingerprints, Empty(), as: .local("access comparison")))?.answers ?? []
             let differences = AccessDifference.all(

@@ -53,7 +53,7 @@ final class DenialInquiry: Sendable {
         let (publishers, askedAt) = (plane.node.deniedPublishers, plane.node.runtime.read().now)
         let keys = publishers.suspects(now: askedAt)
         guard !keys.isEmpty else { return }
-        // A node that is down, or of version 0.4, counts as one that has allowed nothing.
+        // A node that is down counts as one that has allowed nothing.
         let others = plane.members.filter { $0 != plane.nodeName }
         let gathered = try? plane.gather(lastAllowed, Suspects(keys: keys), as: .local("denied publishers"), on: others)
         // The answers' delay makes an allowed message seem later, so a doubt ends the alarm.

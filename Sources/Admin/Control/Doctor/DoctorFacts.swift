@@ -116,8 +116,7 @@ package struct DoctorFacts: ControlMessage {
 
     package struct Activity: ControlMessage {
         package var version: String
-        /// Nil from a node of 0.4.
-        package var isQuickBuild: Bool?
+        package var isQuickBuild: Bool
         /// A `NodeState`.
         package var state: String
         /// Why it is not ready.
@@ -134,7 +133,7 @@ package struct DoctorFacts: ControlMessage {
         package var sources: [SourceRecord]
         /// Undelivered rows that no other node has.
         package var localRows: Int
-        /// By action id, with those of removed actions and rules. Nil if they cannot be read, and from a node of 0.4.
+        /// By action id, with those of removed actions and rules. Nil if they cannot be read.
         package var deadLetters: [String: Int]?
         /// The ids of the actions that write files.
         package var fileActions: [String]

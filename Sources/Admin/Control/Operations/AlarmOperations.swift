@@ -24,29 +24,6 @@ package struct AlarmRecord: ControlMessage {
     package var id: AlarmID { AlarmID(name: name) }
 }
 
-extension AlarmRecord {
-    /// A node of version 0.4 sends nothing from `kind` on, so the catalogue supplies that.
-    package init(from decoder: any Decoder) throws {
-        let values = try decoder.container(keyedBy: CodingKeys.self)
-        node = try values.decode(String.self, forKey: .node)
-        name = try values.decode(String.self, forKey: .name)
-        message = try values.decode(String.self, forKey: .message)
-        activated = try values.decode(Bool.self, forKey: .activated)
-        activateAt = try values.decode(String.self, forKey: .activateAt)
-        deactivateAt = try values.decodeIfPresent(String.self, forKey: .deactivateAt)
-        duration = try values.decode(Int.self, forKey: .duration)
-        details = try values.decode([String: JSONValue].self, forKey: .details)
-        let id = AlarmID(name: name)
-        kind = try values.decodeIfPresent(String.self, forKey: .kind) ?? id.kind.name
-        subject = try values.decodeIfPresent(String.self, forKey: .subject) ?? id.subject
-        severity = try values.decodeIfPresent(String.self, forKey: .severity) ?? id.kind.severity.rawValue
-        cause = try values.decodeIfPresent(String.self, forKey: .cause) ?? message
-        remedy =
-            try values.decodeIfPresent(String.self, forKey: .remedy) ?? id.subject.flatMap(id.kind.remedy(forAction:))
-            ?? id.kind.remedy
-    }
-}
-
 package enum AlarmOperations {
     package struct Query: ControlMessage {
         /// Nil for both the active and the ended alarms.

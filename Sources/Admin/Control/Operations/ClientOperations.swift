@@ -35,12 +35,10 @@ package struct ClientRecord: ControlMessage {
     package var health: Health?
     /// The session's denied messages, subscriptions and wills; nil from a node that does not count them.
     package var refusals: [RefusalRecord]?
-    /// By EMQX's names; 0 for no limit. Nil from a node of an earlier version.
-    package var limits: [String: Int]?
-    /// Nil from a node of an earlier version.
-    package var isBridge: Bool?
-    /// Nil from a node of an earlier version.
-    package var durable: Bool?
+    /// By EMQX's names; 0 for no limit.
+    package var limits: [String: Int]
+    package var isBridge: Bool
+    package var durable: Bool
 
     /// For ``Window/after``.
     package var cursor: [String] { [node, clientid] }

@@ -24,7 +24,7 @@ package struct ClusterSummary: ControlMessage {
     package var changes: [MemberChange]?
     /// What is wrong, and the next step.
     package var advice: String?
-    /// The same in its parts. A standalone node and a node of version 0.4 omit it.
+    /// The same in its parts. A standalone node omits it.
     package var adviceParts: Advice?
     /// `ok` after a change, like the next.
     package var result: String?

@@ -7,7 +7,7 @@ package struct FactsRecord: ControlMessage {
         /// `isolated`.
         package var kind: String
         package var message: String
-        /// The next step. A node of version 0.4 omits it.
+        /// The next step.
         package var remedy: String?
     }
 
@@ -19,9 +19,9 @@ package struct FactsRecord: ControlMessage {
     @Nullable package var sessionLag: Int?
     /// `ok`, `slow`, `stalled`, `full` or `failed`.
     package var disk: String
-    /// How long its latest write to a Raft log took, with the sync. Absent for a replicant and for a node of version 0.4.
+    /// How long its latest write to a Raft log took, with the sync. It is absent for a replicant.
     package var syncMs: Int?
-    /// For how long it was paused or had no CPU time in the last 30 seconds. Absent for a node of version 0.4.
+    /// For how long it was paused or had no CPU time in the last 30 seconds.
     package var pausedMs: Int?
     /// Its system clock minus the cluster's time; null if unknown.
     @Nullable package var clockSkewMs: Int?

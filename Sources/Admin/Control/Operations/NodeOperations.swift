@@ -50,8 +50,8 @@ package enum NodeOperations {
         package var connections: Int
         package var sessions: Int
         package var host: HostStatus
-        /// Whether `sluice init` has written its configuration; nil from an older node.
-        package var isFromInit: Bool?
+        /// Whether `sluice init` has written its configuration.
+        package var isFromInit: Bool
     }
 
     package struct Listener: ControlMessage {

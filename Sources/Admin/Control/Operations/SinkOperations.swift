@@ -85,18 +85,8 @@ package enum SinkOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, resetCounters, show, summaries, deliveries, pause, retry, skip, test, resend, loads,
+        list, resetCounters, show, summaries, deliveries, pause, retry, skip, test, resend,
     ]
-
-    /// A leader below feature level 7 reports its full buffers here. The route is released, so it stays; the reports are
-    /// ignored, because nodes learn the same from the leases.
-    private static let loads = ControlOperation<[LoadReport], Empty>.query("sinks.loads", .administer) { _, _, _ in
-        Empty()
-    }
-
-    private struct LoadReport: ControlMessage {
-        let sink: String
-    }
 
     package struct ListRequest: ControlMessage {
         /// Has the sinks that have had nothing to send connect to their receivers, so that a later answer has their state.

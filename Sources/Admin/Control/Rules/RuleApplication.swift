@@ -78,6 +78,7 @@ struct RuleApplication {
         var options = options
         // Files that were applied earlier may hold literal secrets.
         options.acceptsLiteralSecrets = true
+        options.storedFiles = Set(sources.map(\.name)).subtracting(given)
         let loaded = RuleFileLoader.load(sources, options)
         let found = loaded.problems
         var problems =

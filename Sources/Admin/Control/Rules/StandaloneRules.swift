@@ -96,7 +96,8 @@ final class StandaloneRules: RuleSource {
 
     /// They run whole or not at all: without one of its rules, the node would acknowledge messages and drop their rows.
     private func installLastValid(_ stored: [SourceFile]?, after report: inout RuleLoadReport) {
-        let options = installer.compiler.loadOptions(in: store.state)
+        var options = installer.compiler.loadOptions(in: store.state)
+        options.storedFiles = Set((stored ?? []).map(\.name))
         // While the files wait for secrets, the stored rules run.
         for sources in [stored, report.awaitsSecrets ? [] : nil].compactMap({ $0 }) {
             let loaded = RuleFileLoader.load(sources, options)

@@ -85,8 +85,6 @@ enum MetricHelp {
             "Delayed messages dropped because their publisher lost the right to send them",
         "messages.dropped.deleted": "Delayed messages that an operator deleted",
         "messages.dropped.node_down": "QoS 1 and 2 messages whose only subscribers were on nodes that were down",
-        "messages.dropped.node_queue_full": "Messages dropped because the queue for another node was full",
-        "messages.dropped.node_removed": "Messages queued for a node that was removed from the cluster",
         "messages.dropped.await_pubrel_timeout": "QoS 2 messages whose PUBREL timed out",
         "messages.dropped.topic_refused": "Messages dropped because their topic was refused",
         "messages.dropped.validation_failed": "Messages that a declaration or a validation rejected",

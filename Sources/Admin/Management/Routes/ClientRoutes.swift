@@ -155,12 +155,12 @@ enum ClientRoutes {
         members["refusals"] = try client.refusals.map { try JSONValue(record: $0) }
         members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
-        for (name, limit) in client.limits ?? [:] {
+        for (name, limit) in client.limits {
             members[name] = limit == 0 && name != "mqueue_max" ? "infinity" : .integer(limit)
         }
         members["peerport"] = members["port"]
-        members["is_bridge"] = client.isBridge.map(JSONValue.boolean)
-        members["durable"] = client.durable.map(JSONValue.boolean)
+        members["is_bridge"] = .boolean(client.isBridge)
+        members["durable"] = .boolean(client.durable)
         guard let fields = request.strings("fields")?.flatMap({ $0.split(separator: ",") }), !fields.contains("all")
         else { return .object(members) }
         return .object(members.filter { fields.contains($0.key[...]) })

@@ -174,6 +174,7 @@ package struct RuleTestRunner {
         options.secrets = .placeholders(except: references.secrets)
         // Whoever loads the files judges that.
         options.acceptsLiteralSecrets = true
+        options.storedFiles = Set(sources.map(\.name))
         let rules = RuleFileLoader.load(sources, options)
         loaded[references] = rules
         return rules

@@ -59,11 +59,13 @@ package struct RuleDocuments {
     private(set) var attachedData: [String: [YAMLNode]] = [:]
     package private(set) var testDefaults: YAMLNode?
     private(set) var problems: [ConfigProblem] = []
+    /// These errors apply only to the files that a user gives, and not to those that an earlier release has stored.
+    private(set) var renamedKeys: [ConfigProblem] = []
     /// The keys of the ``definitions``.
     private(set) var taken: [String: YAMLNode] = [:]
 
     static let roots = [
-        "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
+        "version", "vars", "defaults", "connectors", "actions", "rules", "rule_engine", "webhooks", "archive",
         "test_defaults", "tables", "sources", "schema_registry", "payloads", "schema_validation",
         "message_transformation",
     ]
@@ -111,7 +113,7 @@ package struct RuleDocuments {
     }
 
     private mutating func add(_ entry: YAMLEntry, _ version: RuleVersion) {
-        switch entry.name {
+        switch currentName(of: entry) {
         case "version":
             if entry.value.asVersion == nil {
                 problems.append(entry.value.problem(.badValue, "version must be 1 or 2"))
@@ -122,7 +124,7 @@ package struct RuleDocuments {
         case "test_defaults": addTestDefaults(entry)
         case "connectors": addTyped(.connector, entry.value, version)
         case "sources": addTyped(.source, entry.value, version)
-        case "actions", "sinks": addTyped(.action, entry.value, version)
+        case "actions": addTyped(.action, entry.value, version)
         case "rules": addNamed(.rule, entry.value, version)
         case "rule_engine": addRuleEngine(entry.value, version)
         case "webhooks": addNamed(.webhook, entry.value, version)
@@ -141,6 +143,13 @@ package struct RuleDocuments {
             if let owner = AttachedData.owner(of: entry) { attachedData[owner, default: []].append(entry.value) }
         case let name: unknown(entry.key, name, "the rule file", Self.roots)
         }
+    }
+
+    /// Releases up to 0.5.0 have stored files that call the actions `sinks`.
+    private mutating func currentName(of entry: YAMLEntry) -> String {
+        guard entry.name == "sinks" else { return entry.name }
+        renamedKeys.append(entry.key.problem(.unknownKey, "unknown key \"sinks\"", hint: "did you mean \"actions\"?"))
+        return "actions"
     }
 
     private mutating func unknown(_ key: YAMLNode, _ name: String, _ place: String, _ names: [String]) {
@@ -231,7 +240,8 @@ package struct RuleDocuments {
 
     private mutating func addDefaults(_ node: YAMLNode) {
         for entry in entries(node, "defaults") {
-            switch entry.name {
+            let root = currentName(of: entry)
+            switch root {
             case "rules":
                 if let actions = entry.value["actions"] {
                     problems.append(
@@ -239,8 +249,7 @@ package struct RuleDocuments {
                             .notSupported, "defaults.rules cannot have actions", hint: "list them in each rule"))
                 }
                 addDefault("rules", entry)
-            case "connectors", "actions", "sinks":
-                let root = entry.name == "sinks" ? "actions" : entry.name
+            case "connectors", "actions":
                 for typed in entries(entry.value, "defaults.\(entry.name)") {
                     let kind: RawObject.Kind = root == "actions" ? .action : .connector
                     guard let type = kind.typeName(typed.name) ?? SinkRegistry.type(named: typed.name)?.name else {

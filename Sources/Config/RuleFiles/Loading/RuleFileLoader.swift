@@ -33,6 +33,8 @@ package struct RuleFileLoader {
         package var dataDirectory: String
         /// Whether objects that hold a secret themselves are taken, as those that the cluster has from an earlier version.
         package var acceptsLiteralSecrets = false
+        /// The names of the files that come from the data directory. They may use keys that have been renamed since.
+        package var storedFiles: Set<String> = []
         /// Who else has an action of that id, where these files can't use it.
         package var actionsElsewhere: [String: String] = [:]
         /// Ids of the actions, and after `source:` of the sources, that other files define and these rules may use.
@@ -84,6 +86,7 @@ package struct RuleFileLoader {
             options.payloads ?? RulePayloads(documents, elsewhere: options.topicsElsewhere),
             toleratesSchemaChanges: options.toleratesSchemaChanges)
         problems = documents.problems + dependencies.problems
+        problems += documents.renamedKeys.filter { !options.storedFiles.contains($0.file) }
         problems += documents.secondVersionNodes.compactMap { options.olderNode?.problem("version 2", at: $0) }
         result.definition.tables = dependencies.tables.definitions
         result.definition.use(dependencies.payloads)

@@ -118,6 +118,7 @@ extension RuleFileLoader {
             options.tables = result.definition.tables
             options.payloads = payloads
             options.toleratesSchemaChanges = true
+            options.storedFiles = Set(set.sources.map(\.name))
             if set.isFromAPI {
                 options.isRestricted = true
                 options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)

@@ -78,7 +78,6 @@ package struct DefinitionKey: Sendable {
         if isSecret || has(.hidden) { return .nothing }
         if TemplateMask.freeMappings.contains(name) { return .names }
         if has(.plain) { return .all }
-        guard isDescribed else { return ReleasedKeyNames.visibility(of: value, named: name) }
         switch value {
         case .object: return mappings.isEmpty ? .nothing : .parts
         case .array: return mappings.isEmpty && !takesNoText ? .nothing : .parts
@@ -93,9 +92,6 @@ package struct DefinitionKey: Sendable {
     }
 
     private func has(_ trait: FieldTraits) -> Bool { fields.contains { $0.traits.contains(trait) } }
-
-    /// Whether a field says more of it than that it takes any value.
-    private var isDescribed: Bool { fields.contains { if case .any = $0.shape { false } else { true } } }
 
     private var isAddress: Bool { has(.url) || has(.destination) || TemplateMask.urlKeys.contains(name) }
 

@@ -114,7 +114,7 @@ package enum RuleFileSchema {
         let actions = byType("actions", SinkRegistry.all.map { ($0.name, $0.aliases, $0.actionFields) })
         return [
             key("connectors", connectors, "Servers that actions send to, by type."),
-            key("actions", actions, aliases: ["sinks"], "Named actions, by type."),
+            key("actions", actions, "Named actions, by type."),
         ]
     }
 
@@ -156,7 +156,9 @@ package enum RuleFileSchema {
     private static var rule: ValueShape {
         let expect = key(RuleTestFields.expect.name, .object(RuleTestFields.expectFields), RuleTestFields.expect.doc)
         let test = ValueShape.object(named: "test", [expect] + RuleTestFields.all.fields)
+        let times = ValueShape.object(named: "metadata", [DeliveryFields.createdAt, DeliveryFields.modifiedAt])
         let own: [any ConfigField] = [
+            key(RuleFields.metadata.name, .anyOf([times, .any]), RuleFields.metadata.doc),
             key(RuleFields.actions.name, .list(action), RuleFields.actions.doc).with(.reference),
             key("tests", .list(test), "Inline tests, which `sluice rules test` runs."),
         ]

@@ -51,7 +51,10 @@ package struct ActionIdentity: Sendable, Equatable {
     var owner: Substring? { id.lastIndex(of: "~").map { id[..<$0].dropFirst(type.count + 1) } }
 
     func stream(in cluster: UInt64) -> StreamName { StreamName(scope: cluster, rank: max(1, rank), action: id) }
-    var releasedStream: StreamName { StreamName(scope: content, rank: 0, action: id) }
+    /// Versions up to 0.2 named an action's stream in the shared log by the hash of its definition.
+    var streamNamedByDefinition: StreamName { StreamName(scope: content, rank: 0, action: id) }
+
+    func hasSameDefinition(as other: ActionIdentity) -> Bool { id == other.id && content == other.content }
 
     func append(to buffer: OutputBuffer) {
         for text in [id, name ?? "", shownURL] { buffer.append(counted: text) }

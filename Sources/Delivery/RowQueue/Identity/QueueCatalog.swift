@@ -148,12 +148,12 @@ struct QueueCatalog: Sendable, Equatable {
 
     private mutating func recordStreams(of manifest: RuleManifest, at indexes: [Int]) {
         // A released name returns with its definition, perhaps for another queue.
-        let released = Set(manifest.actions.map(\.releasedStream))
+        let released = Set(manifest.actions.map(\.streamNamedByDefinition))
         for index in entries.indices { entries[index].streams.removeAll(where: released.contains) }
         for (action, index) in zip(manifest.actions, indexes) {
             let stream = action.stream(in: manifest.clusterID)
             if !entries[index].streams.contains(stream) { entries[index].streams.append(stream) }
-            entries[index].streams.append(action.releasedStream)
+            entries[index].streams.append(action.streamNamedByDefinition)
         }
     }
 

@@ -170,7 +170,8 @@ package final class LeaseScanner {
         let source = sources[spanner.source]
         let binding = queue.binding
         let current =
-            source.log.isShared ? [binding.sharedStream, binding.entry.action.releasedStream] : [binding.localStream]
+            source.log.isShared
+            ? [binding.sharedStream, binding.entry.action.streamNamedByDefinition] : [binding.localStream]
         let isCurrent = current.contains(stream.name)
         let lookup = source.notes.lookUp(entry, of: stream, origin: source.origin, source.reader)
         var meaning = RowNotes.Meaning()

@@ -84,7 +84,7 @@ final class QueueRegistry: Sendable {
                 continue
             }
             let old = queue.binding
-            if !isNewRun, old.entry.action.releasedStream == entry.action.releasedStream {
+            if !isNewRun, old.entry.action.hasSameDefinition(as: entry.action) {
                 binding.localRank = old.localRank
             }
             assert(isNewRun || binding.localRank >= old.localRank, "A writer moves to higher ranks only.")

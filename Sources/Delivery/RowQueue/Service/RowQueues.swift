@@ -225,7 +225,7 @@ package final class RowQueues: @unchecked Sendable {
             guard let entry else { return nil }
             let wasSending = entry.action.isEnabled && entry.removedAt == nil
             if wasSending != new.isEnabled { return change(entry, wasSending ? .disabled : .resumed, to: new.id) }
-            return wasSending && entry.action.releasedStream != new.releasedStream
+            return wasSending && !entry.action.hasSameDefinition(as: new)
                 ? change(entry, .changed, to: new.id) : nil
         }
         return kept + removed.compactMap { change($0, .removed, to: nil) }

@@ -47,8 +47,6 @@ struct InputLayout: Sendable {
             ValueCodec.append(values[last], to: output)
             guard row != .plain, case let reading = values[last + 1], !reading.isUndefined else { return }
             ValueCodec.append(reading, to: output)
-            // Release 0.3.0 reads only the row and this.
-            if row == .sustained { ValueCodec.append(.boolean(AlarmReading(reading.bytes).holds), to: output) }
         }
     }
 }

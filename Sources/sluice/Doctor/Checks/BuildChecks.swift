@@ -3,7 +3,7 @@ import Control
 /// Whether a node runs without optimisation. If no node answers, this program is the one that would be started.
 enum BuildChecks {
     static func findings(_ evidence: Evidence) -> [Finding] {
-        let nodes = evidence.activities.filter { $0.activity.isQuickBuild == true }.map(\.node)
+        let nodes = evidence.activities.filter(\.activity.isQuickBuild).map(\.node)
         guard evidence.activities.isEmpty ? QuickBuild.isCurrent : !nodes.isEmpty else { return [] }
         return [
             Finding(

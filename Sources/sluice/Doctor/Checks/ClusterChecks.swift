@@ -25,10 +25,8 @@ enum ClusterChecks {
         return findings + versions(evidence)
     }
 
-    /// The advice of a node of version 0.4 is one text, which includes its next step.
     private static func advice(of cluster: ClusterSummary) -> (cause: String, next: String)? {
-        guard let cause = cluster.adviceParts?.cause ?? cluster.advice else { return nil }
-        return (cause.replacing("\n", with: " "), cluster.adviceParts?.next ?? status)
+        cluster.adviceParts.map { ($0.cause.replacing("\n", with: " "), $0.next) }
     }
 
     private static func quorum(_ cluster: ClusterSummary) -> Finding? {

@@ -86,15 +86,9 @@ enum ReachChecks {
     }
 
     private static func unanswered(_ gap: Evidence.Gap) -> Finding {
-        guard gap.reason.contains("runs a version without") else {
-            let reason = gap.reason.replacing("\(gap.node) did not answer", with: "it did not answer")
-            return Finding(
-                .unknown, .nodes, "node_not_checked", on: [gap.node], "\(gap.node) was not fully checked: \(reason).",
-                next: "Run sluice doctor again. If this persists, run it on that node's host, and read its log output.")
-        }
+        let reason = gap.reason.replacing("\(gap.node) did not answer", with: "it did not answer")
         return Finding(
-            .unknown, .nodes, "node_too_old", on: [gap.node],
-            "The node runs a version without these checks, so it was not fully checked.",
-            next: "Upgrade and restart it. Until then: sluice ctl status")
+            .unknown, .nodes, "node_not_checked", on: [gap.node], "\(gap.node) was not fully checked: \(reason).",
+            next: "Run sluice doctor again. If this persists, run it on that node's host, and read its log output.")
     }
 }

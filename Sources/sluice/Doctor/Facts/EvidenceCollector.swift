@@ -138,8 +138,6 @@ struct EvidenceCollector: Sendable {
 
     /// Without the error's own next step.
     private static func reason(_ error: ControlError) -> String {
-        // An earlier version has no route for the operation.
-        error.kind == .notFound
-            ? "it runs a version without these checks" : String(error.message.prefix { $0 != "\n" && $0 != ";" })
+        String(error.message.prefix { $0 != "\n" && $0 != ";" })
     }
 }

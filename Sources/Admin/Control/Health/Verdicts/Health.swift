@@ -48,7 +48,7 @@ package struct Health: ControlMessage, Equatable {
     /// For an object of which no node has given facts.
     package static let notReported = Health(
         .notReported,
-        "No node has reported on it. It has just been added or removed, or its node runs an older version.",
+        "No node has reported on it. It has just been added or removed.",
         next: "Ask again, or finish the upgrade.")
 }
 

@@ -35,7 +35,6 @@ package struct RuleFacts: ControlMessage {
     /// Why a source that it reads is disconnected.
     package var sourceProblem: String?
     package var steps: [Step] = []
-    /// Nil from a node of an earlier release.
     package var inputs: InputFacts?
     /// Whether it has passed a row to its actions.
     package var hasRows = false

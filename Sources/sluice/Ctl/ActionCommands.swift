@@ -6,16 +6,11 @@ import FoundationEssentials
 
 struct ActionCommands: ParsableCommand {
     static let configuration = group(
-        "actions", "Webhooks, databases, brokers, files and archives that rules write to.", SinkCommands.members)
-}
-
-struct SinkCommands: ParsableCommand {
-    static let configuration = group("sinks", "Another name for actions.", members)
-
-    static let members: [any ParsableCommand.Type] = [
-        List.self, Show.self, Deliveries.self, SinkRequests.self, Pause.self, Resume.self, Retry.self, Skip.self,
-        Test.self,
-    ]
+        "actions", "Webhooks, databases, brokers, files and archives that rules write to.",
+        [
+            List.self, Show.self, Deliveries.self, SinkRequests.self, Pause.self, Resume.self, Retry.self, Skip.self,
+            Test.self,
+        ])
 
     static let idHelp: ArgumentHelp =
         "The action's type:name, or the name of a webhook, an archive, an inline action or a rule."
@@ -35,11 +30,7 @@ struct SinkCommands: ParsableCommand {
             try node.show(SinkOperations.list, .init(includesDisabled: true), completing: judged, merging: own) {
                 sinks in
                 let shown = ShortForm.naming(among: sinks.map(\.id))
-                return sinks.listed(or: Terminal.isForPeople() ? "No actions." : "No sinks.") {
-                    $0.line(as: shown($0.id))
-                } row: {
-                    $0.row(as: shown($0.id))
-                }
+                return sinks.listed(or: "No actions.") { $0.row(as: shown($0.id)) }
             }
         }
     }
@@ -66,7 +57,7 @@ struct SinkCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(
                 SinkOperations.deliveries, Target(id: id), merging: { AttemptRecord.merging($0.answers) },
-                text: { $0.listed(or: "No deliveries.", line: \.line, row: \.row) })
+                text: { $0.listed(or: "No deliveries.", row: \.row) })
         }
     }
 
@@ -147,18 +138,11 @@ struct SinkCommands: ParsableCommand {
 }
 
 extension SinkRecord {
-    /// Those that version 0.3 has in a line's `status`, where nothing separates them.
-    private static let statusFlags: Set<String> = [
-        "losing rows", "losing rows to dead letters", "holding publishers", "stuck row", "failing destination",
-    ]
-
-    private var modes: [String] { (paused ? ["paused"] : []) + (draining ? ["draining"] : []) }
-
     /// Without the connection's state unless that is the problem: an unused action has none, and a receiver that refuses
     /// rows is reachable.
     private var shortProblems: [String] {
         let isDown = status == "stopped" || status == "disconnected" && !flags.contains("refusing rows")
-        return (isDown ? [status] : []) + modes + flags
+        return (isDown ? [status] : []) + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
     }
 
     fileprivate func row(as id: String) -> [Cell] {
@@ -169,19 +153,6 @@ extension SinkRecord {
             Cell("Unaffected", count: metrics["unaffected"].flatMap { $0 > 0 ? $0 : nil }, .minor),
             Cell("Sender", senderField?.value, .minor), Cell("Problems", shortProblems.joined(separator: ", "), .text),
         ]
-    }
-
-    fileprivate func line(as id: String) -> String {
-        let words = [status] + modes + flags.filter(Self.statusFlags.contains)
-        let codes = flags.map { $0.replacing(" ", with: "_") }.joined(separator: " ")
-        let problems = flags.isEmpty ? "" : ", problems=\(codes)"
-        let counters =
-            ["queuing=\(clusterQueued - (metrics["inflight"] ?? 0))"]
-            + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
-            + ["unaffected", "inflight"].compactMap { name in metrics[name].flatMap { $0 > 0 ? "\(name)=\($0)" : nil } }
-            + (senderField.map { ["\($0.name)=\($0.value)"] } ?? [])
-        return
-            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))\(problems), health=\(health.word)}"
     }
 
     private var senderField: (name: String, value: String)? {
@@ -227,20 +198,6 @@ extension AttemptRecord {
             Cell("Message", messageId, .minor),
             Cell("Detail", details.compactMap(\.self).filter { !$0.isEmpty }.joined(separator: "; "), .text),
         ]
-    }
-
-    fileprivate var line: String {
-        var parts = [
-            Text.time(at), outcome.padded(to: 9), "status=\(status.map { "\($0)" } ?? "none")", "attempt=\(attempt)",
-            "rows=\(rows)",
-            "ms=\(timingsMs["total"] ?? 0)", "id=\(id)",
-        ]
-        if let node { parts.append("node=\(node)") }
-        if let messageId { parts.append("message_id=\(messageId)") }
-        if let error, error != "HTTP status \(status ?? 0)" { parts.append("error=\"\(error)\"") }
-        if let location { parts.append("location=\(location)") }
-        if !response.isEmpty { parts.append("response=\(response.prefix(200))") }
-        return parts.joined(separator: " ").escaped
     }
 
     fileprivate var details: String {
