@@ -64,3 +64,13 @@ static inline int sluice_pem_is_at_end(void) {
 static inline int sluice_x509_print_name(BIO *bio, const X509_NAME *name) {
     return X509_NAME_print_ex(bio, name, 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB);
 }
+
+/// The number of a name's parts, including empty ones, for which OpenSSL has no entry. Returns 0 on failure.
+static inline int sluice_x509_name_part_count(const X509_NAME *name) {
+    const unsigned char *der;
+    size_t size;
+    ASN1_SEQUENCE_ANY *parts = X509_NAME_get0_der(name, &der, &size) ? d2i_ASN1_SEQUENCE_ANY(NULL, &der, size) : NULL;
+    int count = parts ? sk_ASN1_TYPE_num(parts) : 0;
+    sk_ASN1_TYPE_pop_free(parts, ASN1_TYPE_free);
+    return count;
+}

@@ -183,7 +183,9 @@ final class ConnectionSetup {
     private func accept(_ certificate: Certificate, _ set: CertificateSet) throws(TLSError) {
         do {
             try set.checkClient(certificate)
-            endpoints.certificate = try PeerCertificate(der: certificate.der())
+            let names = try CertificateNames(certificate)
+            endpoints.certificate = PeerCertificate(
+                commonName: names.commonName, subject: names.subject, alternativeNames: names.alternativeNames)
         } catch {
             // A rejected client gets neither the end of the handshake nor a session ticket.
             buffers.wire.removeAll()
