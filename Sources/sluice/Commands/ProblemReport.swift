@@ -1,6 +1,6 @@
 import ArgumentParser
 import ConfigSchema
-import Control
+import FoundationEssentials
 
 /// What `sluice rules check` says for programs.
 enum ProblemReport: String, CaseIterable, ExpressibleByArgument {
@@ -96,7 +96,9 @@ private struct SARIFLog: Encodable {
 
     init(_ problems: [ConfigProblem]) {
         let results = problems.map { problem in
-            let uri = URLEncoding.path(problem.file)
+            var url = URLComponents()
+            url.path = problem.file
+            let uri = url.percentEncodedPath.replacing(";", with: "%3B")
             let region = Region(
                 startLine: problem.line, startColumn: problem.column, endColumn: problem.endColumn)
             let place = PhysicalLocation(artifactLocation: Artifact(uri: uri), region: region)

@@ -104,8 +104,10 @@ struct APIRouter: Sendable {
     private static func run(_ route: Route, _ request: APIRequest) -> HTTPReply {
         do {
             var reply = try route.handler(request)
-            reply.headers["sluice-missing-nodes"] = request.missingNodes.map {
-                URLEncoding.query($0.joined(separator: ","))
+            reply.headers["sluice-missing-nodes"] = request.missingNodes.flatMap { names in
+                var url = URLComponents()
+                url.query = names.joined(separator: ",")
+                return url.percentEncodedQuery
             }
             return reply
         } catch {
