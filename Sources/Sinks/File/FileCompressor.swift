@@ -70,7 +70,7 @@ struct FileCompressor {
 
     /// - Returns: false if it was cancelled.
     private func encode(_ file: StoredFile, from source: Int32, to target: Int32) throws(FileError) -> Bool {
-        let encoder: any StreamEncoder = if format == .gzip { try GzipStreamEncoder() } else { try ZstdStreamEncoder() }
+        let encoder = try StreamEncoder(format)
         let input = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.chunkSize, alignment: 8)
         let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.chunkSize, alignment: 8)
         defer {
