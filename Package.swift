@@ -162,7 +162,7 @@ let config = [
     module("Config/TableFiles", ["Buffers", "ConfigSchema", "RuleEngine"]),
     module("Config/NodeConfig", ["Access", "ConfigSchema", "EMQXSyntax"], unoptimised),
     module("Config/EMQXSyntax", ["ConfigSchema"], unoptimised),
-    module("Config/ConfigSchema", ["JSONTree", "CYAML"]),
+    module("Config/ConfigSchema", ["Buffers", "JSONTree", "CYAML"]),
 ]
 
 let broker = [
@@ -350,7 +350,7 @@ let testsAndBenchmarks = [
     tests("ConfigSchemaTests", ["AccessBackends", "ConfigSchema", "NodeConfig"]),
     tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
     tests("CryptographyTests", ["Cryptography"]),
-    tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig"]),
+    tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig", "TLS"]),
     tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
     tests("ProblemsTests", ["Problems"]),
     tests("RowQueueTests", ["Buffers", "RowQueue", "Storage"]),

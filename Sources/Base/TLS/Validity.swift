@@ -1,3 +1,4 @@
+import Buffers
 import CSSL
 import Glibc
 
@@ -36,12 +37,7 @@ package struct Validity: Sendable, Equatable {
 
     /// `2026-01-02T03:04:05Z`.
     package static func text(ofSeconds seconds: Int64) -> String {
-        var time = time_t(seconds)
-        var parts = tm()
-        var text = [CChar](repeating: 0, count: 32)
-        guard gmtime_r(&time, &parts) != nil else { return "never" }
-        let count = strftime(&text, 32, "%Y-%m-%dT%H:%M:%SZ", &parts)
-        return String(decoding: text[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self)
+        seconds == .max ? "never" : UTCTime.text(seconds, format: "%Y-%m-%dT%H:%M:%SZ")
     }
 }
 

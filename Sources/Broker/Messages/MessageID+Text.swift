@@ -2,13 +2,7 @@ import Buffers
 import RuleEngine
 
 extension MessageID {
-    var hex: String {
-        func padded(_ value: UInt64) -> String {
-            let text = String(value, radix: 16, uppercase: true)
-            return String(repeating: "0", count: 16 - text.count) + text
-        }
-        return padded(high) + padded(low)
-    }
+    var hex: String { [high, low].map { $0.zeroPadded(to: 16, radix: 16, uppercase: true) }.joined() }
 
     init?(hex: String) {
         guard hex.utf8.count == 32, let high = UInt64(hex.prefix(16), radix: 16),

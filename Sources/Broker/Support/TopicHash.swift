@@ -3,7 +3,7 @@ package import Buffers
 /// FNV-1a with a final mix; the cache and the generations use the same one.
 @inline(__always)
 func topicHash(_ topic: Bytes) -> UInt64 {
-    var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+    var hash = FNV1a.basis
     var position = 0
     let count = topic.count
     if let base = topic.baseAddress {
@@ -14,7 +14,7 @@ func topicHash(_ topic: Bytes) -> UInt64 {
             position += 8
         }
         while position < count {
-            hash = (hash ^ UInt64(base.load(fromByteOffset: position, as: UInt8.self))) &* 0x100_0000_01b3
+            hash = FNV1a.step(hash, UInt64(base.load(fromByteOffset: position, as: UInt8.self)))
             position += 1
         }
     }

@@ -1,6 +1,5 @@
 package import Buffers
 package import Consensus
-import Glibc
 package import Logging
 package import Mesh
 package import Storage
@@ -136,12 +135,7 @@ package final class RaftStorage: ClusterStorage {
     }
 
     private func renamed() throws(ClusterStorageError) -> String {
-        var now = time_t(runtime.unixSeconds)
-        var parts = tm()
-        gmtime_r(&now, &parts)
-        func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        let stamp =
-            "\(parts.tm_year + 1900)\(two(parts.tm_mon + 1))\(two(parts.tm_mday))-\(two(parts.tm_hour))\(two(parts.tm_min))\(two(parts.tm_sec))"
+        let stamp = UTCTime.text(Int64(runtime.unixSeconds), format: "%Y%m%d-%H%M%S")
         var place = "\(folder).\(stamp)"
         var number = 1
         while files.exists(place) {

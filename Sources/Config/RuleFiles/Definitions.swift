@@ -30,10 +30,7 @@ package struct DefinitionContent: Sendable, Hashable {
     package var number: UInt64 { text.fnv1a }
 
     /// ``number`` as 16 hexadecimal digits.
-    package var hash: String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    package var hash: String { number.zeroPadded(to: 16, radix: 16) }
 }
 
 package struct ConnectorDefinition: Sendable {

@@ -83,8 +83,7 @@ final class RegexWorkspace {
     }
 
     func pattern(_ source: Bytes, function: String) throws(EvaluationError) -> CompiledPattern {
-        var hash: UInt32 = 2_166_136_261
-        for byte in source { hash = (hash ^ UInt32(byte)) &* 16_777_619 }
+        let hash = FNV1a.hash(source)
         let slot = Int((hash ^ hash >> 16) & 15)
         if let known = lately[slot], known.source.withUnsafeBytes({ compareBytes($0, source) == 0 }) { return known }
         let pattern = try PatternCache.pattern(source, function: function)

@@ -1,3 +1,5 @@
+import Buffers
+
 /// Hashes what an expression computes, whatever its spacing and aliases. The hashes name stored state, so they never change.
 package struct ExpressionHasher {
     private var aliases: [String: UInt64] = [:]
@@ -59,8 +61,7 @@ package struct ExpressionHasher {
         hashes.reduce(mix(hash, "(")) { mix($0, String($1, radix: 16)) }
     }
 
-    /// [FNV-1a]
     private static func mix(_ hash: UInt64, _ bytes: some Sequence<UInt8>) -> UInt64 {
-        (bytes.reduce(hash ^ 0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 } ^ 0x100) &* 0x100_0000_01B3
+        FNV1a.step(FNV1a.hash(bytes, from: hash ^ FNV1a.basis), 0x100)
     }
 }

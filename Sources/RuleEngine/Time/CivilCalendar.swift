@@ -81,6 +81,11 @@ package struct Civil: Equatable {
     /// - Returns: nil before the year 0, and so far ahead that counting days might overflow.
     package init?(seconds: Int) {
         guard seconds >= Civil.range.lowerBound, seconds < 1 << 61 else { return nil }
+        self.init(unchecked: seconds)
+    }
+
+    /// - Parameter seconds: of a magnitude below 2⁶¹. The year may be negative.
+    init(unchecked seconds: Int) {
         let days = Civil.floorDivide(seconds, by: 86400)
         let ofDay = seconds - days * 86400
         // Years that begin in March, in eras of 400 years, so that the leap day is the last of its year.
@@ -116,6 +121,11 @@ package struct Civil: Equatable {
         case 4, 6, 9, 11: return day <= 30
         default: return day <= 31
         }
+    }
+
+    /// From 1 to 366.
+    var dayOfYear: Int {
+        (seconds - Civil(year: year, month: 1, day: 1, hour: 0, minute: 0, second: 0).seconds) / 86400 + 1
     }
 
     /// Since 1970 on the same clock. The day has been checked; a time of day beyond 24 hours counts on.

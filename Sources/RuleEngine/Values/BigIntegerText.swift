@@ -89,10 +89,7 @@ enum BigIntegerText {
         }
         guard let first = chunks.popLast() else { return "0" }
         var text = (value.flag == 1 ? "-" : "") + String(first)
-        for part in chunks.reversed() {
-            let digits = String(part)
-            text += String(repeating: "0", count: chunkDigits - digits.count) + digits
-        }
+        for part in chunks.reversed() { text += part.zeroPadded(to: chunkDigits) }
         return text
     }
 }

@@ -7,7 +7,7 @@ enum FileRotation {
     /// Renames a file without ever replacing another one. It becomes the newest of the complete ones, whatever the clock says.
     static func rename(_ name: String, in directory: Int32, at time: Int64) throws(FileError) {
         let (stem, tail) = split(name)
-        var (stamp, first) = (stamp(time), 1)
+        var (stamp, first) = (UTCTime.text(time, format: "%04Y%m%dT%H%M%SZ"), 1)
         if let newest = try completeFiles(of: name, in: directory, suffixes: FileCompression.suffixes).last {
             let middle = newest.dropFirst(stem.count + 1).dropLast(tail.count)
             if middle.prefix(16) >= stamp {
@@ -16,7 +16,7 @@ enum FileRotation {
         }
         guard first <= 999_999 else { throw FileError(text: "no free name for rotating \(name)", number: EEXIST) }
         for number in first...999_999 {
-            let target = "\(stem).\(stamp).\(padded(number, 6))\(tail)"
+            let target = "\(stem).\(stamp).\(number.zeroPadded(to: 6))\(tail)"
             // A listing can miss a file that is being compressed. The plain name disappears last, so it is checked first.
             let names = [target] + FileCompression.suffixes.map { target + $0 }
             if names.contains(where: { faccessat(directory, $0, F_OK, AT_SYMLINK_NOFOLLOW) == 0 }) { continue }
@@ -114,19 +114,5 @@ enum FileRotation {
     private static func split(_ name: String) -> (stem: String, tail: String) {
         guard let dot = name.lastIndex(of: "."), dot != name.startIndex else { return (name, "") }
         return (String(name[..<dot]), String(name[dot...]))
-    }
-
-    /// `20260102T030405Z`
-    private static func stamp(_ seconds: Int64) -> String {
-        var time = time_t(seconds)
-        var utc = tm()
-        gmtime_r(&time, &utc)
-        let date = padded(Int(utc.tm_year) + 1900, 4) + padded(Int(utc.tm_mon) + 1, 2) + padded(Int(utc.tm_mday), 2)
-        return date + "T" + padded(Int(utc.tm_hour), 2) + padded(Int(utc.tm_min), 2) + padded(Int(utc.tm_sec), 2) + "Z"
-    }
-
-    private static func padded(_ number: Int, _ width: Int) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, width - digits.count)) + digits
     }
 }

@@ -37,7 +37,7 @@ struct WrittenPoint {
 
     /// Of the series, the field keys and the times of these lines: FNV-1a, in one pass.
     static func hashWithoutValues(of body: Bytes) -> UInt64 {
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+        var hash = FNV1a.basis
         var (spaces, isInValue, isInString, isEscaped) = (0, false, false, false)
         for byte in body {
             if !exchange(&isEscaped, with: false) {
@@ -52,7 +52,7 @@ struct WrittenPoint {
                 default: break
                 }
             }
-            if !isInValue { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+            if !isInValue { hash = FNV1a.step(hash, UInt64(byte)) }
         }
         return hash
     }

@@ -37,10 +37,7 @@ package enum LogFormat {
     /// What a record with such a payload takes in the file.
     package static func frameSize(payload: Int) -> Int { frameBytes + padded(payload) }
 
-    static func fileName(_ segment: UInt32) -> String {
-        let digits = String(segment)
-        return String(repeating: "0", count: max(0, 10 - digits.utf8.count)) + digits + ".log"
-    }
+    static func fileName(_ segment: UInt32) -> String { segment.zeroPadded(to: 10) + ".log" }
 
     static func segmentNumber(fileName: String) -> UInt32? {
         guard fileName.hasSuffix(".log"), let number = UInt32(fileName.dropLast(4)), number > 0,

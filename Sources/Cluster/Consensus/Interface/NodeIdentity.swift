@@ -57,7 +57,7 @@ package struct NodeIdentity: Sendable, Equatable {
 
     private var fields: String { "id \(id)\ncluster \(clusterID)\nepoch \(epoch)\n" }
 
-    private var text: String { fields + "checksum \(Self.checksum(fields))\n" }
+    private var text: String { fields + "checksum \(fields.fnv1a)\n" }
 
     private init?(text: String) {
         var values: [Substring: UInt64] = [:]
@@ -71,10 +71,5 @@ package struct NodeIdentity: Sendable, Equatable {
         }
         self.init(id: id, clusterID: cluster, epoch: epoch)
         guard text == self.text else { return nil }
-    }
-
-    /// FNV-1a: against a disk's mistakes, not against forgery.
-    private static func checksum(_ text: String) -> UInt64 {
-        text.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }
 }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// Writes the fields of commands, answers and snapshots: little-endian numbers, lengths in front of what varies.
 package struct MetaWriter: Sendable {
     package private(set) var bytes: [UInt8] = []
@@ -115,18 +117,11 @@ package struct MetaReader: ~Copyable {
 /// FNV-1a over 64 bits, for hashes that are compared between nodes.
 ///
 /// It is not generic, because callers in other modules would run the loop unspecialised.
-package func metaHash(_ bytes: [UInt8], _ seed: UInt64 = 0xCBF2_9CE4_8422_2325) -> UInt64 { fnv1a(bytes, seed) }
+package func metaHash(_ bytes: [UInt8], _ seed: UInt64 = FNV1a.basis) -> UInt64 { FNV1a.hash(bytes, from: seed) }
 
-package func metaHash(_ bytes: String.UTF8View, _ seed: UInt64 = metaHash([])) -> UInt64 { fnv1a(bytes, seed) }
-
-private func fnv1a(_ bytes: some Sequence<UInt8>, _ seed: UInt64) -> UInt64 {
-    var hash = seed
-    for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
-    return hash
+package func metaHash(_ bytes: String.UTF8View, _ seed: UInt64 = FNV1a.basis) -> UInt64 {
+    FNV1a.hash(bytes, from: seed)
 }
 
 /// 16 hexadecimal digits.
-package func metaHex(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.count) + digits
-}
+package func metaHex(_ value: UInt64) -> String { value.zeroPadded(to: 16, radix: 16) }

@@ -40,8 +40,7 @@ extension OutputBuffer {
 
 /// FNV-1a by bytes with a final mix: the same on all nodes, whatever their processor.
 func wireHash(_ bytes: Bytes, seed: UInt64 = 0) -> UInt64 {
-    var hash: UInt64 = 0xcbf2_9ce4_8422_2325 ^ seed
-    for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+    var hash = FNV1a.hash(bytes, from: FNV1a.basis ^ seed)
     hash ^= hash >> 32
     hash = hash &* 0x9E37_79B9_7F4A_7C15
     return hash ^ (hash >> 29)

@@ -1,9 +1,11 @@
+import Buffers
+
 /// FNV-1a, to compare state between nodes.
 struct StateDigest {
-    private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
+    private(set) var value = FNV1a.basis
 
     mutating func add(_ number: UInt64) {
-        value = (value ^ number) &* 0x100_0000_01B3
+        value = FNV1a.step(value, number)
         value ^= value >> 32
     }
 

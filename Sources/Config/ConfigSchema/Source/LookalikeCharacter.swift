@@ -1,3 +1,5 @@
+import Buffers
+
 /// A character that input methods, word processors and web pages put in place of one of YAML's.
 struct LookalikeCharacter {
     let scalar: Unicode.Scalar
@@ -32,8 +34,7 @@ struct LookalikeCharacter {
 
     /// `it has a full-width colon (U+FF1A): type ": " instead`, for the subject `it`.
     func note(subject: String) -> String {
-        let digits = String(scalar.value, radix: 16, uppercase: true)
-        let code = "U+" + String(repeating: "0", count: max(4 - digits.count, 0)) + digits
+        let code = "U+" + scalar.value.zeroPadded(to: 4, radix: 16, uppercase: true)
         let fix =
             meant.isEmpty
             ? "delete it"

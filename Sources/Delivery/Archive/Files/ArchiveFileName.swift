@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 
 /// The two kinds of files in an archive.
 package enum ArchiveSeries: String, Sendable, Codable, CaseIterable {
@@ -49,9 +48,7 @@ package struct ArchiveFileName: Sendable, Hashable, Comparable, Codable, CustomS
 
     /// - Parameter milliseconds: the time of its first row.
     init(new number: Int, archive: String, series: ArchiveSeries, node: String, at milliseconds: Int64) {
-        let digits = "\(number)"
-        let padding = String(repeating: "0", count: max(0, 6 - digits.count))
-        let stem = Self.formatted(milliseconds, "%Y%m%dT%H%M%SZ-") + padding + digits
+        let stem = Self.formatted(milliseconds, "%Y%m%dT%H%M%SZ-") + number.zeroPadded(to: 6)
         guard let name = Self(archive: archive, series: series, date: Self.date(milliseconds), node: node, stem: stem)
         else { preconditionFailure("An archive and a node have names.") }
         self = name
@@ -111,19 +108,10 @@ package struct ArchiveFileName: Sendable, Hashable, Comparable, Codable, CustomS
     private static func start(ofDate date: some StringProtocol) -> Int64? {
         let numbers = date.split(separator: "-").compactMap { UInt16($0).map(Int32.init) }
         guard date.utf8.count == 10, numbers.count == 3 else { return nil }
-        var parts = tm()
-        parts.tm_year = numbers[0] - 1900
-        parts.tm_mon = numbers[1] - 1
-        parts.tm_mday = numbers[2]
-        return Int64(timegm(&parts)) * 1000
+        return UTCTime.seconds(year: numbers[0], month: numbers[1], day: numbers[2]) * 1000
     }
 
     private static func formatted(_ milliseconds: Int64, _ format: String) -> String {
-        var seconds = time_t(min(max(0, milliseconds), 253_402_300_799_000) / 1000)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        var text = [UInt8](repeating: 0, count: 64)
-        let count = strftime(&text, text.count, format, &parts)
-        return String(decoding: text.prefix(count), as: UTF8.self)
+        UTCTime.text(min(max(0, milliseconds), 253_402_300_799_000) / 1000, format: format)
     }
 }

@@ -68,8 +68,7 @@ enum BloomFilter {
 
     /// FNV-1a, then MurmurHash3's finalizer.
     static func hash(_ bytes: Bytes, seed: UInt64) -> UInt64 {
-        var hash = 0xCBF2_9CE4_8422_2325 ^ seed &* 0x9E37_79B9_7F4A_7C15
-        for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
+        var hash = FNV1a.hash(bytes, from: FNV1a.basis ^ seed &* 0x9E37_79B9_7F4A_7C15)
         hash = (hash ^ hash >> 33) &* 0xFF51_AFD7_ED55_8CCD
         hash = (hash ^ hash >> 33) &* 0xC4CE_B9FE_1A85_EC53
         return hash ^ hash >> 33

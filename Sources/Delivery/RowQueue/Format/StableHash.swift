@@ -12,7 +12,7 @@ public func stableHash(_ bytes: Bytes, seed: UInt64 = 0x736C_7569_6365_726F) -> 
         offset += 8
     }
     while offset < bytes.count {
-        hash = (hash ^ UInt64(start.load(fromByteOffset: offset, as: UInt8.self))) &* 0x0000_0100_0000_01B3
+        hash = FNV1a.step(hash, UInt64(start.load(fromByteOffset: offset, as: UInt8.self)))
         offset += 1
     }
     hash = (hash ^ (hash >> 33)) &* 0xC4CE_B9FE_1A85_EC53

@@ -23,7 +23,5 @@ extension Arena {
     }
 
     /// Queued rows store it. A collision only withholds more. [FNV-1a]
-    static func opaqueHash(of text: Bytes) -> UInt64 {
-        text.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
-    }
+    static func opaqueHash(of text: Bytes) -> UInt64 { FNV1a.hash(text) }
 }

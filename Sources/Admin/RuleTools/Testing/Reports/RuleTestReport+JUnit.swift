@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 
 /// JUnit's XML as continuous integration reads it: a suite for each rule, a case for each test.
@@ -67,8 +68,7 @@ extension RuleTestReport {
 
     private static func seconds(_ duration: Duration) -> String {
         let (seconds, attoseconds) = duration.components
-        let micros = String(attoseconds / 1_000_000_000_000)
-        return "\(seconds).\(String(repeating: "0", count: max(0, 6 - micros.count)))\(micros)"
+        return "\(seconds).\((attoseconds / 1_000_000_000_000).zeroPadded(to: 6))"
     }
 
     private static func attribute(_ name: String, _ value: String) -> String { " \(name)=\"\(escaped(value))\"" }
