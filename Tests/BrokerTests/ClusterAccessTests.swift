@@ -32,12 +32,14 @@ import Testing
                 identity: { ClusterIdentity(id: id) }, logger: logger)
             manager.followCluster()
             member = ClusterMember(
-                name: name, id: id, role: .core, address: "", joined: joined, version: "1", featureLevel: 1)
+                name: name, id: id, role: .core, address: "", joined: joined, version: "1",
+                featureLevel: ClusterFeatures.level)
             if let log { try join(log) }
         }
 
         func join(_ log: SharedLog) throws {
             log.add(store)
+            try store.change(.raiseFeatureLevel(ClusterFeatures.oldestSupported))
             try store.change(.found(clusterID: 1, name: "c"))
             try store.change(.putMember(member))
         }
@@ -80,6 +82,19 @@ import Testing
         for node in [one, two] {
             try waitFor("the removals") { node.users == ["bob"] && node.access.bans.list(now: 5).isEmpty }
         }
+    }
+
+    @Test func `The tables that an upgrade brings do not wait for an oldest member that is lost`() throws {
+        let store = MetaStore(machine: MetaStateMachine(), name: NodeName("lost@h"))
+        log.add(store)
+        let lost = ClusterMember(
+            name: "lost@h", id: 9, role: .core, address: "", joined: 0, version: "0.4.0",
+            featureLevel: ClusterFeatures.oldestSupported)
+        try store.change(.found(clusterID: 1, name: "c"))
+        try store.change(.putMember(lost))
+        try store.change(.changeTable(.users, [TableChange(key: [], value: [1])], expected: nil))
+        let returned = try rig("n2@h", joined: 2)
+        try waitFor("the table of secrets") { returned.store.state.tables[.secrets] != nil }
     }
 
     @Test func `Passwords travel as hashes alone, and are right on the other node`() throws {

@@ -225,13 +225,6 @@ struct TransformationTests {
         #expect(loaded.isValid && problems(loaded).count == 1)
     }
 
-    @Test func `a cluster with an older node refuses transformations`() {
-        var options = RuleFileLoader.LoadOptions(environment: Environment(variables: [:]))
-        options.olderNode = OlderNode(name: "old@h")
-        let found = problems(RuleFileLoader.load(sources([file(set("qos", "0"), version: 1)]), options))
-        #expect(found.count == 1 && found[0].contains("a transformation needs feature level 9"), "\(found)")
-    }
-
     @Test func `without its schema, a committed transformation fails its messages`() throws {
         let files = sources([file("payload_decoder: {type: protobuf, schema: gone}, payload_encoder: {type: json}")])
         let set = RuleFileSet(sources: files, accepted: ["transformation:t1"], isFromAPI: true)

@@ -26,22 +26,14 @@ final class History {
 
     func run() throws(Violation) {
         let plan = world.senderPlan
-        if plan.beginsAtOldLevel { world.nodes[0].clusterKeys = [SenderProcedures.oldLevelKey] }
         try Membership(world: world).found(on: world.nodes[0])
         for node in world.nodes { world.every(5000) { [admin] in admin.monitor(node) } }
         try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()
         if world.chance(oneIn: 2) { world.rows.isUnavailable = true }
-        if plan.beginsAtOldLevel {
-            try grow()
-            try settle()
-            try procedures.raiseFeatureLevel(heldBy: world.nodes[0])
-            workload.startWatchers()
-        } else {
-            workload.startWatchers()
-            world.presence.addDevices()
-            try grow()
-        }
+        workload.startWatchers()
+        world.presence.addDevices()
+        try grow()
         for episode in 0..<Self.episodes {
             if episode == plan.pausedEpisode {
                 try settle()

@@ -87,7 +87,6 @@ final class Workload {
         }
     }
 
-    /// Once the cluster has this version's feature level, which their guarantees need.
     func startWatchers() {
         world.presence.start()
         world.outages.start(stored: [publishers[0].streams[0], publishers[1].streams[0]])

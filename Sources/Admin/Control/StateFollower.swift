@@ -84,16 +84,12 @@ final class StateFollower: Sendable {
     /// Whether this node contributes its own data where the cluster has none yet.
     func isOldest(in state: MetaState) -> Bool { state.isOldest(memberID()) }
 
-    /// Waits until the cluster has reached a feature level, which a new one does within seconds.
-    func requireFeatureLevel(_ level: UInt32) throws(ControlError) {
+    /// Waits until the node has the state of a cluster. A new core founds one within seconds.
+    func requireCluster() throws(ControlError) {
         guard let store else { return }
         let deadline = runtime.now + 8000
-        while case let state = store.state, state.featureLevel < level {
+        while store.state.members.isEmpty {
             if let refusal = store.refusal { throw ControlError(refusal) }
-            if let old = state.members.values.filter({ $0.featureLevel < level }).map(\.name).min() {
-                throw ControlError(
-                    .conflict, "\(old) runs an older version, which cannot store this\nNext: upgrade all nodes")
-            }
             guard runtime.now < deadline else {
                 throw ControlError(
                     .unavailable, "the cluster is not ready for this change\nNext: sluice ctl cluster status")

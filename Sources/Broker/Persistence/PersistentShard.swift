@@ -61,7 +61,7 @@ final class PersistentShard: @unchecked Sendable {
         let state = logs.state
         roles.gate.updateCongestion(state)
         logs.node.noteDropListeners(ruleEvents.wantsDeliveryDropped)
-        logs.writer.reportsQueued = ruleEvents.wantsQueued && !state.contains(.lacksQueuedEvents)
+        logs.writer.reportsQueued = ruleEvents.wantsQueued
         if unroutedRouter != nil, roles.gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         roles.committer.arrangeWake(state)
         if exchange(&service, with: state.service) != service, service.contains(.served) {

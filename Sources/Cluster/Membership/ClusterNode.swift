@@ -62,7 +62,7 @@ package final class ClusterNode: Sendable {
     /// Since the node started.
     package var pausedMilliseconds: Int64 { context.pauses.current.totalMilliseconds }
     /// See ``Delays/syncMilliseconds``.
-    package var syncMilliseconds: Int64? { context.fitness.current[context.name]?.facts.delays?.syncMilliseconds }
+    package var syncMilliseconds: Int64? { context.fitness.current[context.name]?.facts.delays.syncMilliseconds }
 
     // MARK: Before the start
 
@@ -194,7 +194,7 @@ package final class ClusterNode: Sendable {
     package var plan: MembershipPlan { reconciler.plan }
     /// The same for the session log's leader, which knows its own group best.
     package func plan(sessions: SessionGroupFacts) -> MembershipPlan {
-        leaveIntent.plan(observer.facts(sessions: sessions))
+        MembershipPlan(observer.facts(sessions: sessions))
     }
     /// See ``ClusterMarker/pending``.
     package var isPending: Bool { phase.current.isPending }
@@ -252,7 +252,6 @@ package final class ClusterNode: Sendable {
             }
         view.memberCount = max(state.members.count, linked.count + 1)
         view.isDiscovering = view.memberCount == 1 && (before.isPending || before.isClaimed(now: runtime.now))
-        view.featureLevel = identity.joining.isEmpty && !before.isSwitching ? state.featureLevel : 0
         view.founder = state.sessionFounder
         return view
     }

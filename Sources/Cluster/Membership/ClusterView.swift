@@ -22,8 +22,6 @@ package struct ClusterView: Equatable, Sendable {
     /// Those that have the cluster's log, which after a recovery are fewer than the member list names.
     package var cores: [ConsensusMember] = []
     package var memberCount = 1
-    /// The cluster's; 0 while the node is joining one.
-    package var featureLevel: UInt32 = 0
     /// See ``MetaState/sessionFounder``.
     package var founder: UInt64 = 0
 

@@ -10,7 +10,8 @@ extension TCPMesh: ClusterMesh {
         setPeers(
             members.map {
                 MeshMember(
-                    name: NodeName($0.name), nodeID: $0.id, role: $0.role, address: MeshAddress($0.address))
+                    name: NodeName($0.name), nodeID: $0.id, role: $0.role, address: MeshAddress($0.address),
+                    featureLevel: $0.featureLevel)
             }, removed: removed, asOf: sequence)
     }
 }

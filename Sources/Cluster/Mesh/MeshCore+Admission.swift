@@ -12,7 +12,7 @@ extension MeshCore {
     /// Of a node that has proven the cookie. Asked on both sides of a connection.
     func judge(_ hello: MeshHello, isDialer: Bool) -> MeshVerdict {
         if isStopped || isBlocked(hello.name) { return .silence }
-        if hello.maxFeatureLevel < ClusterFeatures.oldestSupported { return .refuse(.version) }
+        if isTooOld(hello) { return .refuse(.version) }
         if let refusal = identityProblem(hello) { return .refuse(refusal) }
         if hello.intent == .guest {
             return isDialer || guestLinks.count < Self.mostGuests ? .accept : .refuse(.busy)
@@ -26,6 +26,17 @@ extension MeshCore {
         }
         guard let peer = peer(named: hello.name) else { return .refuse(.full) }
         return linkProblem(peer, hello, isDialer: isDialer).map { .refuse($0) } ?? .accept
+    }
+
+    /// A node of version 0.5 is refused too while another member holds the cluster at a lower level, because it would pass
+    /// this node's commands on to that member. A member that is linked has been upgraded, whatever the member list says.
+    private func isTooOld(_ hello: MeshHello) -> Bool {
+        let oldest = ClusterFeatures.oldestSupported
+        guard hello.featureLevel >= oldest else { return true }
+        return hello.maxFeatureLevel <= oldest
+            && members.values.contains {
+                $0.featureLevel < oldest && $0.name != hello.name && peers[$0.name]?.isUp != true
+            }
     }
 
     private func identityProblem(_ hello: MeshHello) -> MeshRefusal? {

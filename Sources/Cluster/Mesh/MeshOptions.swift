@@ -85,8 +85,13 @@ package struct MeshMember: Hashable, Sendable {
     package var role: NodeRole
     /// Nil: where the resolver says, or where the node itself said last.
     package var address: MeshAddress?
+    package var featureLevel: UInt32
 
-    package init(name: NodeName, nodeID: UInt64 = 0, role: NodeRole = .core, address: MeshAddress? = nil) {
+    package init(
+        name: NodeName, nodeID: UInt64 = 0, role: NodeRole = .core, address: MeshAddress? = nil,
+        featureLevel: UInt32 = ClusterFeatures.level
+    ) {
+        self.featureLevel = featureLevel
         self.name = name
         self.nodeID = nodeID
         self.role = role
@@ -139,7 +144,8 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     package var explanation: String {
         switch self {
         case .cookie: "the cookie is not the same on both nodes"
-        case .version: "the two nodes' versions are incompatible: this version does not link to 0.3 or older"
+        case .version:
+            "the versions are incompatible: this version does not link to 0.4 or older, or to 0.5 in a cluster below feature level 9"
         case .busy: "that node has too many handshakes in progress"
         case .removed: "the node was removed from the cluster; it must join again"
         case .sameName: "both nodes have the same name"
@@ -170,7 +176,8 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .newerEpoch: "on that node, run sluice ctl cluster join <this Node>"
         case .unknown, .otherID, .oldEpoch, .removed:
             "to continue with that node's cluster: sluice ctl cluster join <Node> --discard"
-        case .version: "upgrade a cluster of 0.3 through 0.4, or stop all nodes and upgrade them at once"
+        case .version:
+            "first run 0.5 on all members, without cluster.feature_level; or stop all nodes and upgrade them at once"
         case .busy, .duplicate, .unexpectedName, .notServed, .full, .malformed:
             "check the other node's log"
         }

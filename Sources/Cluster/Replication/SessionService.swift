@@ -171,9 +171,6 @@ package final class SessionService: @unchecked Sendable {
         var membership = store
         if view.isDiscovering { membership.insert(.discovering) }
         if view.isJoining { membership.insert(.joining) }
-        if view.featureLevel < ClusterFeatures.flowCommands { membership.insert(.lacksFlowCommands) }
-        if view.featureLevel < ClusterFeatures.queuedEvents { membership.insert(.lacksQueuedEvents) }
-        if view.featureLevel >= ClusterFeatures.partitions { membership.insert(.knowsPartitions) }
         if view.memberCount > 1 { membership.insert(.hasPeers) }
         if view.cores.count > 1 { membership.insert(.replicated) }
         client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)

@@ -246,6 +246,62 @@ import Testing
         try fixture.wait("the level") { alone.store.state.featureLevel == ClusterFeatures.level }
     }
 
+    /// The states after each command of a node's log, on a new replica.
+    private func replay(_ node: ClusterNode) throws -> [MetaState] {
+        let machine = MetaStateMachine()
+        return try #require(fixture.world.log(of: node.identity.id)).state.withLock { $0.log }.enumerated().map {
+            _ = machine.apply(index: UInt64($0.offset + 1), command: $0.element)
+            return machine.state
+        }
+    }
+
+    private func member(_ name: String, id: UInt64, level: UInt32) -> MetaCommand {
+        .putMember(
+            ClusterMember(
+                name: "\(name)@h", id: id, role: .core, address: "\(name):5370", joined: 1, version: "0.4.0",
+                featureLevel: level))
+    }
+
+    @Test func `A cluster is never founded below the oldest supported level`() throws {
+        let founded = try replay(fixture.start("n1")).filter { $0.clusterID != 0 }
+        #expect(founded.first?.featureLevel == ClusterFeatures.oldestSupported)
+    }
+
+    @Test(arguments: 5...8 as ClosedRange<UInt32>)
+    func `A stored cluster is raised to the oldest supported level without its lost member`(level: UInt32) throws {
+        let storage = LocalStorage(fixture.world)
+        var identity = try storage.identity().identity
+        identity.clusterID = 7
+        try storage.keep(identity)
+        fixture.storages["n1"] = storage
+        _ = fixture.world.open(identity.id, "n1@h", bootstraps: true, machine: MetaStateMachine())
+        let stored = [
+            .found(clusterID: 7, name: "c"), member("n1", id: identity.id, level: level),
+            member("lost", id: 99, level: level), .raiseFeatureLevel(level),
+        ]
+        fixture.world.log(of: identity.id)?.state.withLock { $0.log = stored.map { $0.encoded(.random()) } }
+
+        let node = try fixture.start("n1")
+        try fixture.wait("the node's entry") { node.store.state.members["n1@h"]?.version == "1" }
+        #expect(node.store.state.featureLevel == ClusterFeatures.oldestSupported)
+        let replayed = try replay(node)
+        #expect(replayed[stored.count - 1].featureLevel == level)
+        #expect(replayed.last?.featureLevel == ClusterFeatures.oldestSupported)
+
+        try node.forceLeave("lost@h", mayBeAlive: false)
+        try fixture.wait("this version's level") { node.store.state.featureLevel == ClusterFeatures.level }
+    }
+
+    @Test func `A node does not join a cluster that has a member below the oldest supported level`() throws {
+        let first = try fixture.start("n1")
+        try first.store.change(member("held", id: 99, level: ClusterFeatures.oldestSupported - 1))
+        let second = try fixture.start("n2")
+        #expect(throws: MetaFailure.refused(reason: MeshRefusal.version.explanation, next: MeshRefusal.version.remedy))
+        {
+            try second.join("n1:5370", discards: false)
+        }
+    }
+
     @Test func `A node that leaves goes on alone with a copy of the rules`() throws {
         let first = try fixture.start("n1")
         let second = try fixture.start("n2")

@@ -14,9 +14,8 @@ private struct Fleet: Sendable {
             node.sessions.applied = role == .core ? 20 : nil
             node.sessions.isLeader = name == "a"
             node.meta.isLeader = name == "b"
-            node.seniority = Seniority()
-            node.seniority?.readyAt = 0
-            node.seniority?.firstClientAt = 500
+            node.seniority.readyAt = 0
+            node.seniority.firstClientAt = 500
             facts[name] = node
         }
     }
@@ -40,9 +39,9 @@ private struct Fleet: Sendable {
     mutating func add(_ newcomers: String, cutFrom old: String, at time: Int64 = 60_000) {
         cut(old, from: newcomers)
         change(newcomers) { node in
-            node.seniority?.readyAt = time
-            node.seniority?.firstClientAt = time
-            node.seniority?.neverLinked = [old]
+            node.seniority.readyAt = time
+            node.seniority.firstClientAt = time
+            node.seniority.neverLinked = [old]
         }
     }
 
@@ -140,19 +139,15 @@ private struct Fleet: Sendable {
             fleet.add("s", cutFrom: "r")
             fleet.change("r") { $0.verdict.suspended = [.serve, .lead, .lease] }
         },
-        Case("no newcomers beside version 0.4", ["r", "r", "r"]) { fleet in
-            fleet.add("c", cutFrom: "r")
-            fleet.change("s") { $0.seniority = nil }
-        },
         Case("a later node that has had both the link and clients", ["r", "r", "r"]) { fleet in
             fleet.add("c", cutFrom: "r")
-            fleet.change("c") { $0.seniority?.neverLinked = [] }
+            fleet.change("c") { $0.seniority.neverLinked = [] }
         },
         Case("a later node that has had the link, but no clients", ["c", "c", "c"]) { fleet in
             fleet.add("c", cutFrom: "r")
             fleet.change("c") { node in
-                node.seniority?.neverLinked = []
-                node.seniority?.firstClientAt = nil
+                node.seniority.neverLinked = []
+                node.seniority.firstClientAt = nil
             }
         },
         Case("a Raft stream that carries messages", nobody) { fleet in
@@ -177,8 +172,7 @@ private struct Fleet: Sendable {
         var fleet = Fleet()
         fleet.cut("r", from: "s")
         fleet.change(paused) { node in
-            node.delays = Delays()
-            node.delays?.pausedMilliseconds = 4200
+            node.delays.pausedMilliseconds = 4200
         }
         let loser = try #require(fleet.fitness["s"])
         let fault = try #require(fleet.fitness.explainedFaults(of: loser).first)
@@ -237,18 +231,12 @@ private struct Fleet: Sendable {
         facts.silent = ["s"]
         facts.verdict.faults = [Fault(.diskStalled, "the WAL")]
         facts.verdict.suspended = [.lead, .lease]
-        facts.seniority?.neverLinked = ["r"]
-        facts.delays = Delays()
-        facts.delays?.syncMilliseconds = 700
+        facts.seniority.neverLinked = ["r"]
+        facts.delays.syncMilliseconds = 700
         facts.verdict.faults[0].pauses = "a was paused"
         let bytes = facts.encoded
         #expect(try NodeFacts(decoding: bytes + [1, 2]) == facts)
-        // Only the part that version 0.4 sends can be read alone.
-        let prefixes = (0..<bytes.count).compactMap { try? NodeFacts(decoding: Array(bytes[..<$0])) }
-        facts.seniority = nil
-        facts.delays = nil
-        facts.verdict.faults[0].pauses = ""
-        #expect(prefixes == [facts])
+        #expect((0..<bytes.count).allSatisfy { (try? NodeFacts(decoding: Array(bytes[..<$0]))) == nil })
     }
 
     @Test(

@@ -12,7 +12,7 @@ import Testing
 
     private static let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path))?.sorted() ?? []
 
-    /// One command per line; the first is `found NAME [LEVEL]`. `quiet` before a command hides its steps.
+    /// One command per line; the first is `found NAME`. `quiet` before a command hides its steps.
     private static func run(_ script: String) -> String {
         var cluster = PaperCluster(founder: "n1")
         var output: [String] = []
@@ -21,12 +21,12 @@ import Testing
             let words = line.split(separator: " ").map(String.init).filter { $0 != "quiet" }
             let names = words.dropFirst().filter { $0.last?.isNumber == true }
             switch words[0] {
-            case "found": cluster = PaperCluster(founder: words[1], level: UInt32(words.last!) ?? ClusterFeatures.level)
+            case "found": cluster = PaperCluster(founder: words[1])
             case "join":
                 for name in names {
                     cluster.join(
                         name, role: words.contains("replicant") ? .replicant : .core,
-                        level: words.contains("old") ? 0 : ClusterFeatures.level)
+                        level: words.contains("old") ? ClusterFeatures.oldestSupported : ClusterFeatures.level)
                 }
             case "leave": for name in names { cluster.leave(name) }
             case "force-leave": cluster.leave(words[1], isForced: true, mayBeAlive: words.contains("--live"))
@@ -67,12 +67,10 @@ import Testing
         #expect(output == (parts.count > 1 ? String(parts[1]) : ""))
     }
 
-    @Test(arguments: 1...TestSize.count(8, full: 40) as ClosedRange<UInt64>, [7, ClusterFeatures.level])
-    func `Joins and leaves in any order keep a quorum and a complete store, and come to an end`(
-        seed: UInt64, level: UInt32
-    ) throws {
+    @Test(arguments: 1...TestSize.count(8, full: 40) as ClosedRange<UInt64>)
+    func `Joins and leaves in any order keep a quorum and a complete store, and come to an end`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        var cluster = PaperCluster(founder: "n1", level: level)
+        var cluster = PaperCluster(founder: "n1")
         while cluster.step() {}
         let names = (1...9).map { "n\($0)" }
         for _ in 0..<400 {

@@ -18,9 +18,9 @@ struct PaperCluster {
     var output: [String] = []
     private var lastID: UInt64 = 0
 
-    init(founder: String, level: UInt32 = ClusterFeatures.level) {
+    init(founder: String) {
         _ = state.apply(.found(clusterID: 7, name: "c"))
-        state.featureLevel = level
+        state.featureLevel = ClusterFeatures.level
         join(founder)
         let group = GroupMembership(members: [ConsensusMember(id: 1, name: founder, role: .voter)], leaderID: 1)
         groups = [.meta: group, .sessions: group]
@@ -62,13 +62,7 @@ struct PaperCluster {
         elect()
         if groups[.meta]!.leaderID != 0, reviewRequests() { return true }
         for kind in order where groups[kind]!.leaderID != 0 {
-            var facts = plan.facts
-            if kind == .sessions, state.featureLevel < ClusterFeatures.intents {
-                // The session log's leader knows only of its own leave.
-                let leader = groups[kind]!.leaderID
-                facts.state.departures = state.departures[leader] == nil ? [:] : [leader: .draining]
-            }
-            guard let step = MembershipPlan(facts).next(for: kind) else { continue }
+            guard let step = plan.next(for: kind) else { continue }
             take(step)
             return true
         }

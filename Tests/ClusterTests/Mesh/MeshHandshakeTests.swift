@@ -109,6 +109,29 @@ import Testing
         #expect(n1.mesh.peers.first?.featureLevel == ClusterFeatures.level + 1)
     }
 
+    @Test func `Version 0.4 is refused, and so is 0.5 while a member holds the cluster below its level`() async throws {
+        let (n1, n2, n3) = (try fixture.node("n1@h"), try fixture.node("n2@h"), try fixture.node("n3@h"))
+        func refusal(of node: MeshFixture.Node, _ level: UInt32, binary: UInt32) -> MeshRefusal? {
+            n1.mesh.refusal(of: node.options, level: level, maxLevel: binary)
+        }
+        let second = MeshMember(name: n2.options.name, nodeID: n2.options.nodeID)
+        var third = MeshMember(name: n3.options.name, nodeID: n3.options.nodeID)
+        n1.mesh.setPeers([second, third])
+        #expect(refusal(of: n2, 8, binary: 8) == .version)
+        #expect(refusal(of: n2, 8, binary: 9) == .version)
+        #expect(refusal(of: n2, 9, binary: 9) == nil)
+
+        third.featureLevel = 8
+        n1.mesh.setPeers([second, third])
+        #expect(refusal(of: n2, 9, binary: 9) == .version)
+        #expect(refusal(of: n2, 9, binary: 10) == nil)
+        // The third node returns at a supported level, of which the member list knows nothing yet.
+        #expect(refusal(of: n3, 9, binary: 9) == nil)
+        n3.mesh.setPeers([n1.member])
+        try await eventually("n3 is linked") { n1.isUp(n3) }
+        #expect(refusal(of: n2, 9, binary: 9) == nil)
+    }
+
     // MARK: Who proves nothing
 
     @Test func `A relay with another certificate gets nowhere, though both ends are real`() async throws {

@@ -24,6 +24,15 @@ extension TCPMesh {
 
     var counters: MeshCounters { read(MeshCounters()) { $0.counters } }
 
+    /// Why the mesh would refuse a link to a node whose binary has the level `maxLevel`; nil if it would not.
+    func refusal(of options: MeshOptions, level: UInt32, maxLevel: UInt32) -> MeshRefusal? {
+        read(.busy) { core in
+            var hello = MeshHello(options, intent: .link)
+            (hello.featureLevel, hello.maxFeatureLevel) = (level, maxLevel)
+            return if case .refuse(let refusal) = core.judge(hello, isDialer: false) { refusal } else { nil }
+        }
+    }
+
     func block(_ names: [NodeName], _ mode: MeshBlock = .cut) {
         setBlocked(Dictionary(uniqueKeysWithValues: names.map { ($0, mode) }))
     }

@@ -127,20 +127,6 @@ import Testing
         #expect(copy.state.configuration["k"] == "\(2999 - 1024)", "it was forgotten")
     }
 
-    @Test func `A replica of a lower level takes for unknown what the cluster's level does not allow`() {
-        let command = MetaCommand.changeTable(.chains, [TableChange(key: [1], value: [2])], expected: nil).encoded(
-            .random())
-        let early = MetaStateMachine(featureLevel: 1)
-        guard case .unknown = early.apply(index: 1, command: command) else {
-            Issue.record("it was applied")
-            return
-        }
-        let raised = MetaStateMachine(featureLevel: 1)
-        _ = raised.apply(index: 1, command: MetaCommand.raiseFeatureLevel(ClusterFeatures.level).encoded(.random()))
-        _ = raised.apply(index: 2, command: command)
-        #expect(raised.state.tables[.chains]?.entries[[1]] == [2])
-    }
-
     @Test(arguments: [[200, 1], [7, 9], [0, 1]] as [[UInt8]])
     func `A command of a later version stops the replica and says so`(_ head: [UInt8]) {
         let machine = MetaStateMachine()

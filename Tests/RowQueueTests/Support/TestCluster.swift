@@ -9,7 +9,7 @@ import Testing
 ///
 /// `@unchecked Sendable`: the test's thread polls the queues, so nothing else calls it.
 final class TestCluster: RowTransport, @unchecked Sendable {
-    private static let healthy: SharedRowLog.Conditions = [.replicated, .hasPeers, .served, .knowsPartitions]
+    private static let healthy: SharedRowLog.Conditions = [.replicated, .hasPeers, .served]
 
     let clock = TestClock()
     let nodes: [TestNode]

@@ -68,8 +68,6 @@ enum Check: String, CaseIterable {
     /// A row was sent again in a batch with other rows, and so with another id.
     case batchRegrouped = "batch-regrouped"
     case pauseIgnored = "pause-ignored"
-    /// An action had several senders below the feature level that allows them.
-    case dividedAtOldLevel = "divided-at-old-level"
     case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
     case inputCountedTwice = "input-counted-twice"

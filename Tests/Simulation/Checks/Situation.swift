@@ -4,8 +4,6 @@ enum Situation: String, CaseIterable {
     case dividedQueue = "divided-queue"
     /// A key went from one core to another, while a third kept its keys.
     case movedPartition = "moved-partition"
-    /// A queue was divided in a cluster that began at the feature level of 0.3.
-    case dividedAfterUpgrade = "divided-after-upgrade"
     case pausedWebhook = "paused-webhook"
     case restartedCluster = "restarted-cluster"
     /// The presence webhook got a `node_down`.

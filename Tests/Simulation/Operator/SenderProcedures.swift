@@ -3,32 +3,10 @@ import Mesh
 
 /// What an operator does that concerns all senders of a webhook. Each method needs a settled cluster, and blocks.
 struct SenderProcedures {
-    static let oldLevelKey = "feature_level: \(ClusterFeatures.lowestHeld)"
-
     let world: World
     let admin: Operator
 
     private var members: [SimulatedNode] { world.nodes.filter(\.isMember) }
-
-    /// Restarts the node that holds the feature level down without that key. Until then each webhook has one sender.
-    func raiseFeatureLevel(heldBy node: SimulatedNode) throws(Violation) {
-        try world.run(for: 2000)
-        for member in members {
-            member.inspect { [world] _, rules in
-                guard let sink = rules.sinkStatuses.first(where: { $0.senders.count > 1 }) else { return }
-                world.report(.dividedAtOldLevel, "\(member.name) shows \(sink.senders) as the senders of \(sink.id)")
-            }
-        }
-        try world.run(for: 100)
-        let endDisturbance = world.disturb()
-        defer { endDisturbance() }
-        node.clusterKeys = []
-        try node.stop(for: 0)
-        try world.console.retry("the feature level rises", else: .noProgress) { () throws(ControlError) in
-            let level = world.console.status(on: node)?.featureLevel ?? 0
-            guard level == Int(ClusterFeatures.level) else { throw ControlError(.unavailable, "it is \(level)") }
-        }
-    }
 
     /// Pauses a replicated webhook for as long as a node is drained, and resumes it on any node.
     func pauseDuringDrain() throws(Violation) {

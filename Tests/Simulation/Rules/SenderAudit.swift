@@ -93,7 +93,6 @@ final class SenderAudit {
         if let other = latest.updateValue(request, forKey: receiver), overlaps(other, request) {
             divided.insert(receiver)
             world.reached.insert(.dividedQueue)
-            if world.senderPlan.beginsAtOldLevel { world.reached.insert(.dividedAfterUpgrade) }
         }
         guard divided.contains(receiver), let earlier = lastRequests[Key(row)] else { return }
         guard earlier.node === request.node else { return moves[receiver] = (earlier.node, request.node, world.now) }

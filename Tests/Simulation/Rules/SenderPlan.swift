@@ -4,8 +4,6 @@ import Buffers
 final class SenderPlan {
     /// Otherwise the webhooks have `senders: auto`, which a history's few rows leave at one.
     let isDividing: Bool
-    /// The first core holds the cluster at the feature level of 0.3 until the cluster has grown.
-    let beginsAtOldLevel: Bool
     /// The episode before which a webhook is paused, if the history has such an episode.
     let pausedEpisode: Int?
     /// Of the ``Overload``'s webhooks, which are never edited.
@@ -17,7 +15,8 @@ final class SenderPlan {
         var random = SplitMix64(seed: ~seed)
         let isDividing = random.next() % 3 != 0
         self.isDividing = isDividing
-        beginsAtOldLevel = isDividing && random.next() % 4 == 0
+        // One draw is skipped, so that the recorded seeds keep their plans.
+        if isDividing { _ = random.next() }
         pausedEpisode = isDividing ? Int(random.next() % 10) : nil
         bursts = isDividing ? Self.sending(using: &random) : RuleBook.Sending()
         self.random = random

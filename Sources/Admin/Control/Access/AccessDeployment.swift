@@ -107,19 +107,19 @@ package final class AccessDeployment: Sendable {
     }
 
     func change(chains change: @escaping ChainTable.Change) throws {
-        try follower.requireFeatureLevel(MetaTableName.chains.featureLevel)
+        try follower.requireCluster()
         try self.change(access.chainTable, .chains, [access.denyingByDefault(change)])
         access.activateChains()
         node.accessChanged()
     }
 
     func change(secret: SecretTable.Change) throws {
-        try follower.requireFeatureLevel(MetaTableName.secrets.featureLevel)
+        try follower.requireCluster()
         try change(access.secretTable, .secrets, [secret])
     }
 
     func change(account: AccountTable.Change) throws {
-        try follower.requireFeatureLevel(MetaTableName.accounts.featureLevel)
+        try follower.requireCluster()
         try change(access.accounts, .accounts, [account])
     }
 

@@ -100,17 +100,25 @@ final class AccessReplica: @unchecked Sendable {
         }
     }
 
-    /// The tables that exist at the state's feature level and that nobody has contributed yet.
-    private func missingTables(in state: MetaState) -> [MetaTableName] {
-        Self.order.filter { $0.featureLevel <= state.featureLevel && state.tables[$0]?.entries[[]] == nil }
+    /// The tables that nobody has contributed yet, if this node is the one to do so.
+    private func tablesToContribute(to state: MetaState) -> [MetaTableName] {
+        // A snapshot of an older release lacks tables that the entries after it may have.
+        guard state.featureLevel >= ClusterFeatures.oldestSupported else { return [] }
+        let missing = Self.order.filter { state.tables[$0]?.entries[[]] == nil }
+        var state = state
+        if !missing.contains(.users) {
+            // An upgrade has brought these tables. They must not wait for a member that has not returned from it.
+            let highest = state.members.values.map(\.featureLevel).max()
+            state.members = state.members.filter { $0.value.featureLevel == highest }
+        }
+        return follower.isOldest(in: state) ? missing : []
     }
 
     // MARK: Committed changes
 
     func take(_ state: MetaState) {
         if clusterID != state.clusterID {
-            let wasComplete = MetaTableName.allCases.allSatisfy { $0.featureLevel > 0 || tables[$0] != nil }
-            origin = wasComplete ? Origin(cluster: clusterID, digest: digest) : nil
+            origin = tables[.users] != nil ? Origin(cluster: clusterID, digest: digest) : nil
             clusterID = state.clusterID
             tables = [:]
             access.awaitsCluster = true
@@ -128,7 +136,7 @@ final class AccessReplica: @unchecked Sendable {
         complete(access.accounts, .accounts) { [access] in
             access.initialData.addingAdministrator(to: access.accounts).map { [$0] } ?? []
         }
-        if !missingTables(in: state).isEmpty, follower.isOldest(in: state) { contribute() }
+        if !tablesToContribute(to: state).isEmpty { contribute() }
     }
 
     private func take(_ name: MetaTableName, _ table: MetaTable) {
@@ -205,10 +213,10 @@ final class AccessReplica: @unchecked Sendable {
         isContributing = true
         follower.schedule { [self] in
             defer { isContributing = false }
-            guard let store = follower.store, follower.isOldest(in: store.state) else { return }
+            guard let store = follower.store else { return }
             do throws(MetaFailure) {
                 // The node may join another cluster between two tables.
-                for name in missingTables(in: store.state) where follower.isOldest(in: store.state) {
+                for name in Self.order where tablesToContribute(to: store.state).contains(name) {
                     try contribute(name, store)
                 }
                 refusal = nil

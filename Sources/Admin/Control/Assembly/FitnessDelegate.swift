@@ -19,7 +19,7 @@ struct FitnessDelegate: FitnessMonitor.Delegate {
     func report(_ own: NodeFacts) {
         plane.node.conditions.setStalled(
             own.verdict.has(.diskStalled) && (own.verdict.has(.stale) || own.hasStalledShard))
-        if let delays = own.delays { alarms.update(delays) }
+        alarms.update(own.delays)
     }
 
     func apply(_ verdicts: [String: FitnessVerdict]) {

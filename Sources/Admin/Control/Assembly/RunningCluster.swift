@@ -122,11 +122,11 @@ package final class RunningCluster: Sendable {
                 "cluster.feature_level is \(configured), but this version of Sluice supports only \(ClusterFeatures.level); remove the key"
             )
         }
-        guard configured >= ClusterFeatures.lowestHeld else {
+        guard configured >= ClusterFeatures.oldestSupported else {
             logger.warning(
                 "cluster.feature_level is below the oldest supported level, which is used instead. Remove the key.",
-                metadata: ["configured": "\(configured)", "cluster.level": "\(ClusterFeatures.lowestHeld)"])
-            return ClusterFeatures.lowestHeld
+                metadata: ["configured": "\(configured)", "cluster.level": "\(ClusterFeatures.oldestSupported)"])
+            return ClusterFeatures.oldestSupported
         }
         return UInt32(configured)
     }

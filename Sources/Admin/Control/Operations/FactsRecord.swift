@@ -47,9 +47,9 @@ extension FactsRecord {
         self.init(
             ageMs: Int(measurement.ageMilliseconds), state: facts.state, lag: facts.meta.lag.map(Int.init(clamping:)),
             sessionLag: facts.sessions.lag.map(Int.init(clamping:)),
-            disk: facts.disk.state == .ok && facts.delays?.isDiskSlow == true ? "slow" : "\(facts.disk.state)",
-            syncMs: facts.delays?.syncMilliseconds.map(Int.init(clamping:)),
-            pausedMs: facts.delays.map { Int($0.pausedMilliseconds) },
+            disk: facts.disk.state == .ok && facts.delays.isDiskSlow ? "slow" : "\(facts.disk.state)",
+            syncMs: facts.delays.syncMilliseconds.map(Int.init(clamping:)),
+            pausedMs: Int(facts.delays.pausedMilliseconds),
             clockSkewMs: facts.clockSkewMilliseconds.map(Int.init(clamping:)),
             missingOutbound: measurement.missingLinks.outbound, missingInbound: measurement.missingLinks.inbound,
             faults: facts.verdict.faults.map {

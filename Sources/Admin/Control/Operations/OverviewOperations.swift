@@ -8,7 +8,7 @@ package struct Overview: ControlMessage {
     /// The node that was asked.
     package var node: String
     package var version: String
-    /// The highest version of rules that all nodes know.
+    /// The highest version of rules.
     package var ruleVersion: Int
     package var cluster: ClusterSummary
     package var missingNodes: [String]
@@ -117,7 +117,7 @@ package enum OverviewOperations {
         // A node that is starting or joining may not know yet that rows are replicated.
         let lacksShare = parts.contains { $0.share != nil } && parts.contains { $0.share == nil }
         return Overview(
-            node: plane.nodeName, version: plane.version, ruleVersion: plane.rules.editor.latestVersion.number,
+            node: plane.nodeName, version: plane.version, ruleVersion: RuleVersion.latest.number,
             cluster: cluster,
             missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },
             connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: total?.rows ?? sum(\.queued),

@@ -170,7 +170,7 @@ package enum SettingsOperations {
 
     /// Changes live keys, and waits for the nodes that answer, so that the caller's next message meets the change on any of them.
     static func changeLive(_ changes: [String: String?], _ plane: ControlPlane, as caller: Caller) throws {
-        try plane.settings.requireFeatureLevel(ClusterFeatures.liveSettings)
+        try plane.settings.requireCluster()
         _ = try change(changes, plane)
         let version = plane.cluster?.store.state.configurationVersion ?? 0
         _ = try plane.gather(awaitApplied, AppliedVersion(version: version), as: caller)

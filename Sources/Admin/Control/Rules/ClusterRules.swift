@@ -124,10 +124,7 @@ final class ClusterRules: RuleSource {
         // The committed rules run first, since they need no quorum.
         if installsFirst { install(meta.state) }
         guard options.readsFiles else { return withdrawCopies() }
-        let examined = meta.state
-        var (sources, _, report) = installer.compiler.examineFiles(in: examined)
-        // The node may have joined a cluster meanwhile, whose members cannot read all that the files have.
-        if examined.olderNode == nil, meta.state.olderNode != nil { return submitFiles(again: again) }
+        var (sources, _, report) = installer.compiler.examineFiles(in: meta.state)
         report.generation = installer.generation
         guard !report.isRefused else {
             status.fail(report)
@@ -269,7 +266,7 @@ final class ClusterRules: RuleSource {
     /// So that no client is accepted, and no other cluster is joined, before the rules that were applied without a cluster run.
     private func awaitImport() {
         guard current.withLock({ $0.standalone != nil }) else { return }
-        do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.managementAPI) } catch {
+        do throws(ControlError) { try follower.requireCluster() } catch {
             logger.warning(
                 "The rules that were applied without a cluster are not active yet.", metadata: ["error": "\(error)"])
         }
@@ -280,7 +277,6 @@ final class ClusterRules: RuleSource {
     private func importStandaloneRules(into cluster: MetaState) {
         guard let local = current.withLock({ $0.standalone }), cluster.isMember(options.nodeName) else { return }
         let path = LocalRuleStore.path(in: options.sinks.dataDirectory)
-        guard cluster.members.count > 1 || cluster.featureLevel >= ClusterFeatures.managementAPI else { return }
         current.withLock { $0.standalone = nil }
         // A seed is meant only for a new cluster.
         let isSeed = local.rules.by == RuleCommit.seedAuthor

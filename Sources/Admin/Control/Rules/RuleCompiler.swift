@@ -29,7 +29,6 @@ final class RuleCompiler: Sendable {
         var load = RuleFileLoader.LoadOptions(
             environment: environment, nodeName: options.nodeName, dataDirectory: options.sinks.dataDirectory)
         load.secrets = secrets(in: state)
-        load.olderNode = state.olderNode
         load.hasStateDefaults = state.hasStateDefaults
         for (id, action) in state.rules.objects where id.hasPrefix("action:") && action.owner != options.nodeName {
             load.actionsElsewhere[String(id.dropFirst(7))] =
@@ -124,14 +123,10 @@ final class RuleCompiler: Sendable {
 }
 
 extension MetaState {
-    /// A member that keeps the cluster below a feature level. Once the cluster has the level, a member that restarts below
-    /// it must not stop the rules of all nodes.
-    func member(lacking level: UInt32) -> String? {
-        featureLevel < level ? members.values.filter { $0.featureLevel < level }.map(\.name).min() : nil
+    /// A lone node has them from its start, while its member entry may still be that of the previous release. Once the
+    /// cluster has the level, a member that restarts below it changes nothing.
+    var hasStateDefaults: Bool {
+        let level = ClusterFeatures.stateDefaults
+        return members.count == 1 || featureLevel >= level || members.values.allSatisfy { $0.featureLevel >= level }
     }
-
-    var olderNode: OlderNode? { member(lacking: ClusterFeatures.ruleVersion2).map(OlderNode.init) }
-
-    /// A lone node has them from its start, while its member entry may still be that of the previous release.
-    var hasStateDefaults: Bool { members.count == 1 || member(lacking: ClusterFeatures.stateDefaults) == nil }
 }

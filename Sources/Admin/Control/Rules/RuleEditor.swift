@@ -3,7 +3,7 @@ import ConfigSchema
 package import Membership
 import Mesh
 package import RowQueue
-package import RuleEngine
+import RuleEngine
 import RuleFiles
 import Synchronization
 
@@ -69,15 +69,6 @@ package final class RuleEditor: Sendable {
     /// All objects with their owners and files.
     var state: MetaState { source.state }
 
-    /// The highest version that all nodes know.
-    var latestVersion: RuleVersion { source.state.olderNode == nil ? .latest : .v1 }
-
-    /// - Throws: if a node would read SQL of this version as version 1.
-    package func requireAllNodes(know version: RuleVersion) throws(ControlError) {
-        guard version >= .v2, let node = source.state.olderNode else { return }
-        throw ControlError(.conflict, "\(node.refusal(of: "version 2"))\nNext: \(OlderNode.remedy)")
-    }
-
     /// Every active object as it is written.
     var catalog: RuleCatalog {
         let state = source.state
@@ -107,7 +98,7 @@ package final class RuleEditor: Sendable {
     /// Changes the API's objects in one commit.
     /// - Parameter edit: called again if another change was committed first.
     func editAPIObjects(by: String, _ edit: (inout ObjectEditor) throws(ControlError) -> Void) throws(ControlError) {
-        try follower.requireFeatureLevel(ClusterFeatures.managementAPI)
+        try follower.requireCluster()
         try apiEdits.sync {
             Result { () throws(ControlError) in
                 try retrying { state throws(ControlError) in _ = try commit(apiCommit(to: state, by: by, edit)) }
@@ -165,9 +156,9 @@ package final class RuleEditor: Sendable {
     /// By secret, what refers to it.
     var secretUsers: [String: [String]] { SecretResolver.users(in: source.state) }
 
-    /// - Throws: if the cluster cannot store secrets, or if the value would stop an object that runs on this node.
+    /// - Throws: if the node has no cluster yet, or if the value would stop an object that runs on this node.
     func checkSecret(_ name: String, value: String) throws(ControlError) {
-        try follower.requireFeatureLevel(ClusterFeatures.secrets)
+        try follower.requireCluster()
         let state = source.state
         guard case .stored(var values) = compiler.secrets(in: state), secretUsers[name] != nil else { return }
         values[name] = value

@@ -1,7 +1,6 @@
 import Access
 import ConfigSchema
 import Membership
-import Mesh
 import RuleFiles
 
 /// Finds the values of `${secret:NAME}` that belong to a state, and what uses them. [ADR-0064]
@@ -13,12 +12,6 @@ struct SecretResolver {
     /// standalone node, and until a new cluster has received it.
     func source(in state: MetaState) -> SecretSource {
         guard let local else { return .placeholders(except: [:]) }
-        // Such a node would take the reference for plain text, and send that.
-        if let old = state.member(lacking: ClusterFeatures.secrets) {
-            return .refused(
-                reason: "${secret:…} needs feature level \(ClusterFeatures.secrets), which \(old) does not have",
-                hint: "upgrade all nodes and remove cluster.feature_level; until then, use ${env:NAME}")
-        }
         guard let rows = state.tables[.secrets]?.entries, rows[[]] != nil else {
             return .stored(local.secrets.mapValues(\.value))
         }

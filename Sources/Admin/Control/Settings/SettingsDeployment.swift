@@ -37,13 +37,6 @@ package final class SettingsDeployment: Sendable {
         var isContributing = false
     }
 
-    /// The keys that a node below ``ClusterFeatures/liveSettings`` reads only when it starts.
-    private static let laterLiveKeys: Set = [
-        "mqtt.max_packet_size", "mqtt.max_clientid_len", "mqtt.max_topic_levels", "mqtt.max_awaiting_rel",
-        "mqtt.server_keepalive", "mqtt.exclusive_subscription", "mqtt.max_topic_alias", "mqtt.max_qos_allowed",
-        "mqtt.retain_available", "mqtt.wildcard_subscription", "mqtt.shared_subscription", "flapping_detect",
-    ]
-
     private let node: BrokerNode
     let follower: StateFollower
     private let path: String
@@ -103,7 +96,7 @@ package final class SettingsDeployment: Sendable {
         load(state.withLock { $0.shared }.changed(changes)).configuration
     }
 
-    func requireFeatureLevel(_ level: UInt32) throws(ControlError) { try follower.requireFeatureLevel(level) }
+    func requireCluster() throws(ControlError) { try follower.requireCluster() }
 
     /// Sets keys for all nodes; nil unsets one.
     /// - Returns: the keys that take effect at each node's next start.
@@ -116,25 +109,13 @@ package final class SettingsDeployment: Sendable {
                     "\(key) is too long: a key has at most \(MetaLimits.settingKey) bytes, its value \(MetaLimits.setting)"
                 ))
         }
-        if changes.contains(where: { $0.value != nil && Self.isKey($0.key, within: ["topic_metrics"]) }) {
-            do throws(ControlError) { try requireFeatureLevel(ClusterFeatures.liveSettings) } catch {
-                throw .other(error)
-            }
-        }
         try follower.sync { () throws(Failure) in try commit(changes) }
-        let hasOldNode = follower.store?.state.members.values.contains {
-            $0.featureLevel < ClusterFeatures.liveSettings
-        }
-        return changes.keys.filter {
-            !Self.isLive($0) || hasOldNode == true && Self.isKey($0, within: Self.laterLiveKeys)
-        }.sorted()
+        return changes.keys.filter { !Self.isLive($0) }.sorted()
     }
 
-    private static func isLive(_ key: String) -> Bool { isKey(key, within: BrokerConfiguration.liveKeys) }
-
-    /// Whether it is one of the keys, or below one.
-    private static func isKey(_ key: String, within keys: Set<String>) -> Bool {
-        keys.contains { (key + ".").utf8.starts(with: ($0 + ".").utf8) }
+    /// Whether it is one of the live keys, or below one.
+    private static func isLive(_ key: String) -> Bool {
+        BrokerConfiguration.liveKeys.contains { (key + ".").utf8.starts(with: ($0 + ".").utf8) }
     }
 
     /// On the follower's queue, like everything below.

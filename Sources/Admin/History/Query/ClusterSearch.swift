@@ -91,7 +91,6 @@ struct ClusterSearch {
         _ wanted: ArchiveInventory.Request, listsObjects: Bool = true, covering whole: ArchiveFilter? = nil,
         _ body: (QueryPlan, ArchiveInventory) throws -> Attempt<Value>
     ) throws -> (value: Value, found: ArchivePages) {
-        try plane.rules.editor.requireAllNodes(know: wanted.filter.version)
         var wanted = wanted
         // Each page may get another listing of a bucket. For local files, the check of the first page suffices.
         let isFirst = wanted.settles && (wanted.filter.series != .trace || wanted.filter.id == nil)

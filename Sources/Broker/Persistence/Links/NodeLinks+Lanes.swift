@@ -71,8 +71,7 @@ extension NodeLinks {
         let isReturning = outages[slot]?.incarnation == peer.incarnation
         if !isReturning {
             lostNodes.forget(slot)
-            let isInTime = services.runtime.now < outages[slot]?.graceEnd ?? .max
-            if isInTime || peer.featureLevel < ClusterFeatures.outages { outages[slot] = nil }
+            if services.runtime.now < outages[slot]?.graceEnd ?? .max { outages[slot] = nil }
         }
         let endsOutage = outages[slot] != nil
         if arrivals[slot].incarnation != peer.incarnation { arrivals[slot] = (peer.incarnation, [:]) }
@@ -105,8 +104,8 @@ extension NodeLinks {
     func stateDown(_ peer: MeshPeer, _ loss: MeshLoss) {
         guard Self.isSlot(peer.slot), isStarted else { return }
         up.bitwiseAnd(~(1 << UInt64(peer.slot)), ordering: .acquiringAndReleasing)
-        let mayReturn = (loss == .silent || loss == .gone) && peer.featureLevel >= ClusterFeatures.outages
-        let isAwaited = mayReturn && loss == .silent
+        let mayReturn = loss == .silent || loss == .gone
+        let isAwaited = loss == .silent
         let isOutage = mayReturn || members & 1 << UInt64(peer.slot) != 0
         outages[peer.slot] = isOutage ? Outage(incarnation: mayReturn ? peer.incarnation : nil) : nil
         // At once for all routes; the entries are taken out afterwards.

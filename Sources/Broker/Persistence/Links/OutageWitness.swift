@@ -37,7 +37,7 @@ final class OutageWitness: Sendable {
     }
 
     func announce(lagging nodes: [UInt64], behind shard: Int) {
-        for peer in mesh.peers where peer.featureLevel >= ClusterFeatures.outages {
+        for peer in mesh.peers {
             let batch = StateBatch.laggingNodes.signal
             batch.append(UInt8(truncatingIfNeeded: shard))
             batch.append(list: nodes) { batch.append(littleEndian: $0 == peer.incarnation ? 0 : $0) }

@@ -41,8 +41,6 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     private var lastNumber: UInt64 = 0
     private var confirmations = BatchConfirmations()
     private let outages: NodeOutages
-    /// The nodes that get numbered batches, and the messages of an outage.
-    private var resumable: UInt64 = 0
     /// The nodes whose batches are held, even if their links are up again.
     private var suspended: UInt64 = 0
     /// By slot, of the node that was up last.
@@ -254,7 +252,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         context.counters.forwardedOut.add(written)
         written = 0
         let bit: UInt64 = 1 << UInt64(slot)
-        let isNumbered = needsNumber & resumable & bit != 0
+        let isNumbered = needsNumber & bit != 0 && incarnations[slot] != nil
         needsNumber &= ~bit
         if isNumbered {
             lastNumber += 1
@@ -307,7 +305,6 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         post(slot)
         associations[slot] = peer.association
         incarnations[slot] = peer.incarnation
-        resumable = peer.featureLevel >= ClusterFeatures.outages ? resumable | bit : resumable & ~bit
         suspended = endsOutage ? suspended | bit : suspended & ~bit
         if let wall = lostAt.removeValue(forKey: slot), !isReturning { outages.noteRestart(of: slot, lostAt: wall) }
         if !endsOutage { outages.giveUp(slot) }

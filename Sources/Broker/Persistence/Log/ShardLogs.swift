@@ -29,9 +29,7 @@ final class ShardLogs: MessageQueuing {
     var hasPeers: Bool { state.contains(.hasPeers) }
 
     /// See ``DelayedRecording/requiredEpoch``.
-    var requiredEpoch: UInt64 {
-        state.intersection([.hasPeers, .lacksFlowCommands]) == .hasPeers ? writer.flowEpoch : 0
-    }
+    var requiredEpoch: UInt64 { hasPeers ? writer.flowEpoch : 0 }
 
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect { writer.publish(message, group: group) }
 

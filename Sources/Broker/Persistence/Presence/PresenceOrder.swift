@@ -125,7 +125,7 @@ final class PresenceOrder: PresenceOrdering {
             }
             return
         }
-        rules.withRequiredEpoch(logs.state.contains(.lacksFlowCommands) ? 0 : epoch ?? 0) {
+        rules.withRequiredEpoch(epoch ?? 0) {
             for event in events { reporter.raise(event, epoch: epoch) }
         }
     }

@@ -27,7 +27,7 @@ final class InboundFlowRecorder: InboundFlowRecording {
         flow = (message, earlier, nil)
         guard rules.hasRules else { return }
         var repeated = RepeatedMessages.ExactlyOnce(requiredEpoch: logs.requiredEpoch)
-        if let held, !logs.state.contains(.lacksFlowCommands) {
+        if let held {
             let number = held.nextFlowNumber(identifier)
             flow?.number = number
             repeated.key = held.key(of: message, flow: number, of: session, cluster: writer.client.cluster)
@@ -59,7 +59,7 @@ final class InboundFlowRecorder: InboundFlowRecording {
     }
 
     private func recordFlow(_ identifier: UInt16, number: UInt64?, epoch: UInt64) {
-        if let number, !logs.state.contains(.lacksFlowCommands) {
+        if let number {
             writer.append(.beginNumberedFlow(epoch: epoch, number: number))
         } else {
             writer.append(.beginFlow(epoch: epoch, identifier: identifier))

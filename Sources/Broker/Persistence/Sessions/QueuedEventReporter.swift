@@ -73,7 +73,7 @@ final class QueuedEventReporter {
 
     /// Like a publisher, this waits for a full sink, and for a node that may not have its rules yet.
     private var mayReport: Bool {
-        guard !logs.context.isDraining, !logs.state.contains(.lacksQueuedEvents) else { return false }
+        guard !logs.context.isDraining, !logs.node.isStartingUp else { return false }
         let rules = stage.events.sets[.messageQueued]
         return admission.obstacle(to: admission.demand(of: rules), of: .init(rules)) == nil
     }

@@ -27,8 +27,7 @@ struct BrokenLinks {
 
     /// By node that steps back, the sorted other ends of its broken links.
     var losers: [String: [String]] {
-        // Version 0.4 knows no newcomers, and all nodes must choose the same ends.
-        guard !peers.isEmpty, nodes.values.allSatisfy({ $0.seniority != nil }) else { return choose(sparing: []) }
+        guard !peers.isEmpty else { return [:] }
         let serving = Set(nodes.values.filter { !$0.verdict.suspended.contains(.serve) }.map(\.name))
         // No newcomer makes way for a node that steps back anyway.
         let chosen = choose(sparing: serving.subtracting(choose(sparing: serving).keys))

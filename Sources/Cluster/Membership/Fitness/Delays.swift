@@ -36,7 +36,7 @@ extension ClusterFitness {
         let unlinked = Set(links.inbound + links.outbound)
         let pauses = nodes.values.map(\.facts)
             .filter { $0.name == node.facts.name || unlinked.contains($0.name) || $0.sessions.isLeader }
-            .compactMap { Delays.describePauses(of: $0.name, milliseconds: $0.delays?.pausedMilliseconds ?? 0) }
+            .compactMap { Delays.describePauses(of: $0.name, milliseconds: $0.delays.pausedMilliseconds) }
         return node.faults.map { fault in
             var fault = fault
             if fault.kind.mayResultFromPauses { fault.pauses = pauses.sorted().joined(separator: ", and ") }

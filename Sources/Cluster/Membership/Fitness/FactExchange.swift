@@ -66,7 +66,7 @@ final class FactExchange: Sendable {
         var request = MetaWriter()
         request.names(unlinked)
         let now = context.runtime.now
-        for peer in context.mesh.peers where peer.featureLevel >= ClusterFeatures.facts {
+        for peer in context.mesh.peers {
             guard state.withLock({ $0.asked.insert(peer.name).inserted }) else { continue }
             context.mesh.call(peer.name, method: .facts, body: request.bytes, timeoutMilliseconds: Self.timeout) {
                 [weak self] result in

@@ -25,11 +25,11 @@ extension NodeFacts {
             writer.text(fault.detail)
         }
         writer.byte(verdict.suspended.rawValue)
-        // The facts of version 0.4 end here.
-        writer.flag(seniority != nil)
-        seniority?.write(to: &writer)
-        writer.flag(delays != nil)
-        delays?.write(to: &writer)
+        // Version 0.5 reads these two parts as optional.
+        writer.flag(true)
+        seniority.write(to: &writer)
+        writer.flag(true)
+        delays.write(to: &writer)
         for fault in verdict.faults { writer.text(fault.pauses) }
         return writer.bytes
     }
@@ -56,7 +56,6 @@ extension NodeFacts {
         }
         verdict.faults = faults.compactMap { fault in Fault.Kind(rawValue: fault.kind).map { Fault($0, fault.detail) } }
         verdict.suspended = Duties(rawValue: try reader.byte())
-        guard reader.remaining > 0 else { return }
         if try reader.flag() { seniority = try Seniority(&reader) }
         if try reader.flag() { delays = try Delays(&reader) }
         for fault in faults {

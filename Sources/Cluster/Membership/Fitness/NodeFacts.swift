@@ -73,9 +73,8 @@ package struct NodeFacts: Sendable, Equatable {
     /// Those of them that fell silent without a sign that their process has ended.
     package var silent: Set<String> = []
     package var verdict = FitnessVerdict()
-    /// Nil for a node of version 0.4, like the next.
-    package var seniority: Seniority?
-    package var delays: Delays?
+    package var seniority = Seniority()
+    package var delays = Delays()
 
     package init(name: String, role: NodeRole) {
         self.name = name

@@ -38,7 +38,7 @@ extension NodeFacts {
 
     /// Whether this node came later than the other one, and has either never reached it, or has no clients to lose.
     func isNewcomer(to other: NodeFacts) -> Bool {
-        guard let own = seniority, let theirs = other.seniority else { return false }
+        let (own, theirs) = (seniority, other.seniority)
         let readyAt = own.readyAt ?? .max
         if own.neverLinked.contains(other.name), theirs.readyAt ?? .max < readyAt &- Self.startTolerance { return true }
         // The other node would be cut off from the leader before this one had resigned.

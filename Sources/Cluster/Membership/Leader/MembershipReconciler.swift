@@ -17,8 +17,6 @@ final class MembershipReconciler: Sendable {
         /// Identifies the timer of the next pass.
         var timer: UInt64 = 0
         var absences = AbsenceClock()
-        /// The departures that the replicated state cannot hold below ``ClusterFeatures/intents``.
-        var localDepartures: [UInt64: Departure] = [:]
         /// By id, monotonic milliseconds since which a departure has been blocked.
         var blockedSince: [UInt64: Int64] = [:]
         var lastFailure: MetaFailure?
@@ -39,11 +37,7 @@ final class MembershipReconciler: Sendable {
         queue = context.runtime.makeQueue("reconciler")
     }
 
-    var plan: MembershipPlan {
-        var facts = observer.facts
-        facts.state.departures.merge(state.withLock { $0.localDepartures }) { shared, _ in shared }
-        return MembershipPlan(facts)
-    }
+    var plan: MembershipPlan { MembershipPlan(observer.facts) }
 
     /// The replicant whose place a new node gets when all are taken.
     var replaceable: ClusterMember? {
@@ -53,9 +47,7 @@ final class MembershipReconciler: Sendable {
 
     /// Records a departure, or withdraws it. Blocks.
     func record(_ departure: Departure?, id: UInt64) throws(MetaFailure) {
-        let isShared = context.store.state.featureLevel >= ClusterFeatures.intents
-        state.withLock { $0.localDepartures[id] = isShared ? nil : departure }
-        if isShared { try context.store.change(.setDeparture(departure, id: id)) }
+        try context.store.change(.setDeparture(departure, id: id))
     }
 
     /// Makes a pass at once, and then periodically until the node stops.
@@ -108,13 +100,7 @@ final class MembershipReconciler: Sendable {
         case .change(let group, let change):
             assert(group == .meta, "The session log's leader changes its own group.")
             try apply(change, to: consensus)
-        case .remove(let member):
-            let isLocal = state.withLock { $0.localDepartures[member.id] != nil }
-            try context.store.change(
-                isLocal
-                    ? .removeMember(name: member.name, id: member.id, time: context.time)
-                    : .finishDeparture(id: member.id, time: context.time))
-            state.withLock { $0.localDepartures[member.id] = nil }
+        case .remove(let member): try context.store.change(.finishDeparture(id: member.id, time: context.time))
         }
         state.withLock { $0.lastFailure = nil }
     }
@@ -162,10 +148,7 @@ final class MembershipReconciler: Sendable {
 
     /// Once all members run a later version, the cluster uses its features and refuses older nodes.
     private func raiseFeatureLevel() throws(MetaFailure) {
-        // The session log's leader would be waited for, and does not know of these departures.
-        guard state.withLock({ $0.localDepartures.isEmpty }),
-            let level = MembershipPlan.raisedFeatureLevel(context.store.state)
-        else { return }
+        guard let level = MembershipPlan.raisedFeatureLevel(context.store.state) else { return }
         try context.store.change(.raiseFeatureLevel(level))
         context.logger.notice("The cluster's feature level has changed.", metadata: ["cluster.level": "\(level)"])
     }

@@ -132,16 +132,6 @@ extension MetaCommand {
         }
     }
 
-    /// The lowest at which it may be proposed: nodes of versions before do not know it.
-    package var featureLevel: UInt32 {
-        switch self {
-        case .changeTable(let name, _, _): name.featureLevel
-        case .applyRules(let change) where change.owner == RuleOwner.api: ClusterFeatures.managementAPI
-        case .setDeparture, .finishDeparture, .recordRecovery: ClusterFeatures.intents
-        default: 0
-        }
-    }
-
     /// All numbers there are, with the version of the format that this build writes and the highest it reads.
     package static let versions: [UInt8: UInt8] = Dictionary(uniqueKeysWithValues: (1...17).map { (UInt8($0), 1) })
 

@@ -135,7 +135,7 @@ extension MetaState {
         }
         rules = next
         // An entry that was stored at a lower level must have the result that it had then.
-        if members.isEmpty || featureLevel >= ClusterFeatures.tables { trimHistory() }
+        if members.isEmpty || featureLevel >= ClusterFeatures.boundedHistory { trimHistory() }
         collect()
     }
 

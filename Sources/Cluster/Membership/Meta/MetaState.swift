@@ -25,6 +25,13 @@ package struct ClusterMember: Hashable, Sendable {
         self.version = version
         self.featureLevel = featureLevel
     }
+
+    /// This member at the lowest level at which it could be linked again, unless it has a higher one.
+    var withSupportedLevel: ClusterMember {
+        var member = self
+        member.featureLevel = max(featureLevel, ClusterFeatures.oldestSupported)
+        return member
+    }
 }
 
 /// A node that was removed: a hello with its id is answered "removed".
@@ -42,16 +49,6 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
     case accounts = 4
     case chains = 5
     case secrets = 6
-
-    /// The lowest feature level at which the table exists.
-    package var featureLevel: UInt32 {
-        switch self {
-        case .users, .accessRules, .bans: 0
-        case .accounts: ClusterFeatures.managementAPI
-        case .chains: ClusterFeatures.accessChains
-        case .secrets: ClusterFeatures.secrets
-        }
-    }
 
     package var description: String {
         switch self {

@@ -62,13 +62,9 @@ package final class MetaStateMachine: StateMachine {
 
     private static let hashesKept = 1024
 
-    /// Commands beyond it, and beyond the cluster's own, are not known here.
-    private let featureLevel: UInt32
-
     let runtime: any Runtime
 
-    package init(featureLevel: UInt32 = ClusterFeatures.level, runtime: any Runtime = SystemRuntime()) {
-        self.featureLevel = featureLevel
+    package init(runtime: any Runtime = SystemRuntime()) {
         self.runtime = runtime
         changes = runtime.makeQueue("meta-changes")
     }
@@ -87,10 +83,6 @@ package final class MetaStateMachine: StateMachine {
                 count(&working, index, bytes)
                 return (.result(MetaAnswer.refused(reason: reason, next: "report this as a defect").encoded), [])
             case .command(let decoded, let its):
-                // Nobody may propose it before all members know it.
-                guard decoded.featureLevel <= max(featureLevel, working.state.featureLevel) else {
-                    return (unknown(decoded.code, bytes[1]), [])
-                }
                 command = decoded
                 key = its
             }

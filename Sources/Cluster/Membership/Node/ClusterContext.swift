@@ -20,7 +20,7 @@ struct ClusterContext: Sendable {
         self.storage = storage
         self.mesh = mesh
         self.logger = logger
-        machine = MetaStateMachine(featureLevel: options.featureLevel, runtime: options.runtime)
+        machine = MetaStateMachine(runtime: options.runtime)
         store = MetaStore(machine: machine, name: NodeName(options.name), timeouts: options.timeouts)
         calls = BlockingCalls(mesh: mesh, runtime: options.runtime)
         pauses = PauseMonitor(options, logger: logger)

@@ -2,7 +2,7 @@ import Consensus
 import Mesh
 import Synchronization
 
-/// What a newly elected leader proposes: a barrier, a new cluster's id and level, and its own entry in the member list. Thread-safe.
+/// What a newly elected leader proposes: a barrier, the feature level, a new cluster's id, and its own entry in the member list. Thread-safe.
 final class LeaderRegistration: Sendable {
     private struct Terms {
         /// The last one in which this node led.
@@ -45,6 +45,7 @@ final class LeaderRegistration: Sendable {
         let (identity, clusterName) = (phase.identity, context.options.clusterName)
         guard identity.joining.isEmpty else { return }
         do throws(MetaFailure) {
+            try raiseToSupportedLevel()
             if store.state.clusterID == 0 {
                 try store.change(.found(clusterID: NodeIdentity.randomID(context.runtime), name: clusterName))
             } else if members.others.isEmpty, store.state.clusterName != clusterName {
@@ -64,10 +65,25 @@ final class LeaderRegistration: Sendable {
         }
     }
 
+    /// Raises a new cluster, or one that an older release has stored, without waiting for the members that are down. They
+    /// can return only at this level. The commands are those of every release, so all replicas apply them alike.
+    private func raiseToSupportedLevel() throws(MetaFailure) {
+        let level = ClusterFeatures.oldestSupported
+        guard store.state.featureLevel < level else { return }
+        // After a start, the state lacks the entries since its snapshot.
+        try store.change(.barrier)
+        guard store.state.featureLevel < level else { return }
+        defer { members.recordHellos() }
+        while let older = store.state.members.values.filter({ $0.featureLevel < level }).min(by: { $0.name < $1.name })
+        {
+            try store.change(.putMember(older.withSupportedLevel))
+        }
+        try store.change(.raiseFeatureLevel(level))
+    }
+
     private func recordRecovery() throws(MetaFailure) {
         let state = store.state
-        guard state.epoch > 1, state.featureLevel >= ClusterFeatures.intents,
-            state.recoveries.last?.epoch != state.epoch,
+        guard state.epoch > 1, state.recoveries.last?.epoch != state.epoch,
             let end = context.storage.readRecovery(epoch: state.epoch)
         else { return }
         try store.change(.recordRecovery(end))

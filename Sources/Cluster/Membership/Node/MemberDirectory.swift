@@ -14,6 +14,8 @@ final class MemberDirectory: Sendable {
     private let phase: MembershipPhase
     private let engine: MetaEngine
     private let state = Mutex(Linked())
+    /// The latest hello of each member.
+    private let hellos = Mutex<[NodeName: MeshHello]>([:])
 
     init(_ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine) {
         self.context = context
@@ -87,6 +89,8 @@ final class MemberDirectory: Sendable {
             // A joining node replays the cluster's history, so it drops no link until it has reached the present.
             if !phase.identity.joining.isEmpty {
                 all.members += linked.members.filter { former in !known.members.contains { $0.name == former.name } }
+                // The history may have levels at which the mesh would refuse the present members.
+                all.members = all.members.map(\.withSupportedLevel)
             }
             linked = Linked(sequence: known.sequence, members: all.members.filter { $0.name != context.name })
             context.mesh.setMembers(linked.members, removed: Set(known.removed), asOf: known.sequence)
@@ -94,8 +98,16 @@ final class MemberDirectory: Sendable {
         }
     }
 
-    /// Records a member's new address or version in the state, for the members that have not met it there.
     func heard(_ hello: MeshHello) {
+        if linked.contains(where: { $0.id == hello.nodeID }) { hellos.withLock { $0[hello.name] = hello } }
+        record(hello)
+    }
+
+    /// Corrects the entries that were written without knowing a member's latest hello.
+    func recordHellos() { hellos.withLock { $0.values.sorted { $0.name < $1.name } }.forEach(record) }
+
+    /// Records a member's new address or version in the state, for the members that have not met it there.
+    private func record(_ hello: MeshHello) {
         guard let member = context.store.state.members[hello.name.text], member.id == hello.nodeID,
             !hello.address.isEmpty
         else { return }

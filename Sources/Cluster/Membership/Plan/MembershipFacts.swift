@@ -50,10 +50,6 @@ package struct MembershipFacts: Sendable {
         self.alive = alive
     }
 
-    /// Whether all nodes know the departures. Otherwise only the cluster's leader does, and the session log follows
-    /// the cluster's log.
-    var sharesDepartures: Bool { state.featureLevel >= ClusterFeatures.intents }
-
     /// The cores without a departure, by name.
     package var stayingCores: [ClusterMember] {
         state.members.values.filter { $0.role == .core && state.departures[$0.id] == nil }.sorted { $0.name < $1.name }

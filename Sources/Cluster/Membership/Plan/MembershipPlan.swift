@@ -64,15 +64,10 @@ package struct MembershipPlan: Sendable {
 
     /// The second half of a change that one group has made, whatever the member's intent has become since.
     private func completion(of member: ClusterMember) -> MembershipStep? {
-        guard let sessions = facts.sessions.group, let role = sessions.role(of: member.id) else { return nil }
-        switch facts.meta.role(of: member.id) {
-        case .standby where role == .voter && facts.alive.contains(member.id):
-            return .change(.meta, .assign(id: member.id, role: .voter))
-        // Without shared departures, this is how the session log's leader learns of one.
-        case nil where !facts.sharesDepartures && member.id != sessions.leaderID:
-            return .change(.sessions, .remove(id: member.id))
-        default: return nil
-        }
+        guard facts.sessions.group?.role(of: member.id) == .voter, facts.meta.role(of: member.id) == .standby,
+            facts.alive.contains(member.id)
+        else { return nil }
+        return .change(.meta, .assign(id: member.id, role: .voter))
     }
 
     // MARK: Joining
@@ -130,17 +125,13 @@ package struct MembershipPlan: Sendable {
             return remove(member, from: .sessions, sessions, check)
         }
         guard member.role == .core else { return .step(.remove(member)) }
-        if let sessions, let role = sessions.role(of: member.id), facts.sharesDepartures {
+        if let sessions, let role = sessions.role(of: member.id) {
             if role == .voter, let obstacle = check.obstacle ?? halfChanged.map(MetaFailure.waitsFor) {
                 return .blocked(obstacle)
             }
             return remove(member, from: .sessions, sessions, check)
         }
-        guard facts.meta.role(of: member.id) != nil else {
-            let isUnsettled = facts.sessions == .leaderless || sessions?.leaderID == member.id
-            let mayBeNeeded = !facts.sharesDepartures && isUnsettled && departure != .forced
-            return mayBeNeeded ? .blocked(.noSessionLeader) : .step(.remove(member))
-        }
+        guard facts.meta.role(of: member.id) != nil else { return .step(.remove(member)) }
         // Once the session log has let it go, the other cores have all that it had.
         let isReleased = sessions.map { $0.role(of: member.id) == nil } ?? false
         let obstacle =

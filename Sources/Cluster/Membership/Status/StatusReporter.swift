@@ -119,7 +119,7 @@ final class StatusReporter: Sendable {
         return engine.failure == nil && linkedLeader(engine) != nil
     }
 
-    /// Asks a core whose facts are unknown, as those of one that is held at feature level 7.
+    /// Asks a core whose facts are unknown, as they are just after it has been linked.
     private func hasQuorum(_ node: NodeName) -> Bool? {
         if let facts = context.fitness.current[node.text]?.facts { return facts.leader != nil }
         guard case .success(let body) = context.calls.call(node, .status, [], timeoutMilliseconds: 1000) else {

@@ -86,7 +86,7 @@ final class JoinGuard: Sendable {
     private func checkRecovery(_ recoveries: [RecoveryPoint], discards: Bool) throws(MetaFailure) {
         guard !discards, context.options.role == .core else { return }
         let (state, own) = (context.store.state, sharedSessions)
-        // A cluster below ``ClusterFeatures/intents`` has recorded nothing, so no data is known to be shared.
+        // Releases up to 0.3 have not recorded their recoveries, so after those no data is known to be shared.
         let shared = RecoveryPoint.sharedHistory(
             epoch: phase.identity.epoch, term: own.term, own: state.recoveries, cluster: recoveries)
         // The recovered core's last change may be one that the others have replaced.

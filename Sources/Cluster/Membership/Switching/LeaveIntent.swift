@@ -30,7 +30,8 @@ final class LeaveIntent: Sendable {
     func begin() throws(MetaFailure) {
         commands.add(1, ordering: .relaxed)
         let (state, id) = (context.store.state, phase.identity.id)
-        if state.featureLevel >= ClusterFeatures.intents, state.departures[id] == nil {
+        // A node that has not finished joining, or is in no cluster, has no entry to mark.
+        if state.members[context.name]?.id == id, state.departures[id] == nil {
             try context.store.change(.setDeparture(.draining, id: id))
         }
         var obstacle: MetaFailure?
@@ -48,18 +49,8 @@ final class LeaveIntent: Sendable {
         if !withdraw() { withdrawInBackground() }
     }
 
-    /// The plan with this node's leave, which the state cannot hold below ``ClusterFeatures/intents``.
-    func plan(_ facts: MembershipFacts) -> MembershipPlan {
-        var facts = facts
-        let id = phase.identity.id
-        if commands.load(ordering: .relaxed) > 0, facts.state.departures[id] == nil {
-            facts.state.departures[id] = .draining
-        }
-        return MembershipPlan(facts)
-    }
-
     private var obstacle: MetaFailure? {
-        let failure = plan(observer.facts).progress(ofNode: context.name).failure
+        let failure = MembershipPlan(observer.facts).progress(ofNode: context.name).failure
         return failure == .isDraining(context.name) ? nil : failure
     }
 

@@ -85,8 +85,8 @@ struct BatchStream {
     }
 
     /// The node was fenced, so the log ignores the QoS 2 flows and delayed messages in these batches, and their messages are
-    /// published again. Their rows would arrive twice, with different ids. The commands of feature level 8 go too: they are
-    /// void, and the node may have joined a cluster that cannot read them.
+    /// published again. Their rows would arrive twice, with different ids. The commands that depend on a held
+    /// session are removed too, because they are void.
     mutating func removeExactlyOnceRows() {
         rewind()
         for index in batches.indices {

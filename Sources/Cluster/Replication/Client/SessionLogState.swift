@@ -36,12 +36,6 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let catchingUp = SessionLogState(rawValue: 1 << 14)
     /// The log is unavailable here, and no node in reach has a leader. One may serve others, and add filters.
     package static let unverifiable = SessionLogState(rawValue: 1 << 24)
-    /// The cluster may be below ``ClusterFeatures/flowCommands``.
-    package static let lacksFlowCommands = SessionLogState(rawValue: 1 << 25)
-    /// The cluster has ``ClusterFeatures/partitions``.
-    static let knowsPartitions = SessionLogState(rawValue: 1 << 26)
-    /// The cluster may be below ``ClusterFeatures/queuedEvents``.
-    package static let lacksQueuedEvents = SessionLogState(rawValue: 1 << 31)
 
     /// Whether the node is served, and whether it has peers.
     package var service: SessionLogState { intersection([.served, .hasPeers]) }
@@ -53,7 +47,7 @@ package struct SessionLogState: OptionSet, Sendable {
         let all: [(SharedRowLog.Conditions, Bool)] = [
             (.replicated, contains(.replicated)), (.hasPeers, contains(.hasPeers)), (.served, contains(.served)),
             (.refusing, refusesWrites), (.behind, contains(.behind)), (.overfull, contains(.overfull)),
-            (.knowsPartitions, contains(.knowsPartitions)), (.catchingUp, contains(.catchingUp)),
+            (.catchingUp, contains(.catchingUp)),
         ]
         return all.reduce([]) { $1.1 ? $0.union($1.0) : $0 }
     }

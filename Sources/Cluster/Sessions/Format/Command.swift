@@ -18,18 +18,18 @@ package enum Command {
     case unsubscribe(epoch: UInt64, filter: [UInt8])
     /// The client's QoS 2 message was accepted, and awaits its PUBREL.
     case beginFlow(epoch: UInt64, identifier: UInt16)
-    /// The same, and sets ``SessionImage/lastFlowNumber``, whose low 16 bits are the identifier. From feature level 8 on.
+    /// The same, and sets ``SessionImage/lastFlowNumber``, whose low 16 bits are the identifier.
     case beginNumberedFlow(epoch: UInt64, number: UInt64)
     case endFlow(epoch: UInt64, identifier: UInt16)
     /// The next command is skipped unless the node holds the session. It ties a row, an input or a delayed message to the
-    /// flow of its QoS 2 message, which the client sends again to the next holder. From feature level 8 on.
+    /// flow of its QoS 2 message, which the client sends again to the next holder.
     case ifHeld(epoch: UInt64)
     case acknowledge(epoch: UInt64, Range<UInt64>)
     /// PUBREC, and then PUBCOMP.
     case received(epoch: UInt64, identifier: UInt16, position: UInt64)
     case completed(epoch: UInt64, identifier: UInt16)
     case publish(Publish)
-    /// Advances ``SessionState/firstUnreported``; `.max` clears it. From feature level 9 on.
+    /// Advances ``SessionState/firstUnreported``; `.max` clears it.
     case reported(epoch: UInt64, below: UInt64)
     /// Queues a retained message for a new subscription.
     case enqueue(epoch: UInt64, qos: UInt8, identifier: UInt32, body: Bytes)

@@ -21,7 +21,7 @@ package struct Publish {
     package var qos: UInt8
     package var isRetained = false
     package var upgradesQoS = false
-    /// A rule listens to `message.queued`; see ``SessionState/firstUnreported``. From feature level 9 on.
+    /// A rule listens to `message.queued`; see ``SessionState/firstUnreported``.
     package var reportsQueued = false
     package var maxMessages = UInt32.max
     package var maxBytes = UInt64.max

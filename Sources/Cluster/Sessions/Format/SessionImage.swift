@@ -77,7 +77,6 @@ package struct StoredSubscription: Equatable, Sendable {
 package struct SessionImage: Sendable {
     private enum Flag {
         static let endReason: UInt8 = 1
-        /// Never set below feature level 8.
         static let flowNumber: UInt8 = 2
     }
 

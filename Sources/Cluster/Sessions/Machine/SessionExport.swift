@@ -12,7 +12,7 @@ package enum SessionExport {
         for session in machine.sessions.sorted(by: { $0.id < $1.id }) {
             guard let stored = session.stored, session.endReason == nil || !session.queue.isEmpty else { continue }
             var image = session.image
-            // The numbers count within one cluster, and the other one may be below feature level 8.
+            // The numbers count only within one cluster.
             image.lastFlowNumber = 0
             if session.windowCount > 0 { image.status.sentBelow = session.queue[session.windowCount - 1].position + 1 }
             try emit(.importSession(image, origin: 0))

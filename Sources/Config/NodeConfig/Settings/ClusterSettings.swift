@@ -99,9 +99,9 @@ package struct ClusterSettings: Sendable {
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
             doc:
-                "Holds this node, and so the cluster, at an older feature level. This version does not link to nodes of 0.3 at any level. "
+                "Holds this node, and so the cluster, at an older feature level. "
                 + "The default is this version's level; `sluice ctl cluster status --json` shows the cluster's, which never decreases. "
-                + "A value below 7 counts as 7 and logs a warning."
+                + "A value below 9 counts as 9 and logs a warning."
         )
 
         let list = keys.group("static", doc: "For `discovery_strategy: static`.")

@@ -53,8 +53,6 @@ package struct RuleDocuments {
     private var resources: [ResourceKind: [YAMLEntry]] = [:]
     /// By the id of a validation or a transformation.
     private var resourceVersions: [String: RuleVersion] = [:]
-    /// Each `version: 2`.
-    private(set) var secondVersionNodes: [YAMLNode] = []
     /// By the id of a table or schema, the parts of its files; see ``AttachedData``.
     private(set) var attachedData: [String: [YAMLNode]] = [:]
     package private(set) var testDefaults: YAMLNode?
@@ -118,7 +116,6 @@ package struct RuleDocuments {
             if entry.value.asVersion == nil {
                 problems.append(entry.value.problem(.badValue, "version must be 1 or 2"))
             }
-            if entry.value.asVersion == .v2 { secondVersionNodes.append(entry.value) }
         case "vars": addVariables(entry.value)
         case "defaults": addDefaults(entry.value)
         case "test_defaults": addTestDefaults(entry)

@@ -23,8 +23,6 @@ package struct RuleFileLoader {
     package struct LoadOptions: Sendable {
         package var environment: Environment
         package var secrets = SecretSource.placeholders(except: [:])
-        /// A member of the cluster that lacks feature level 9.
-        package var olderNode: OlderNode?
         /// False while a member lacks feature level 10. It may lead the session log, and so run the rules' state.
         package var hasStateDefaults = true
         /// `name@host`.
@@ -87,7 +85,6 @@ package struct RuleFileLoader {
             toleratesSchemaChanges: options.toleratesSchemaChanges)
         problems = documents.problems + dependencies.problems
         problems += documents.renamedKeys.filter { !options.storedFiles.contains($0.file) }
-        problems += documents.secondVersionNodes.compactMap { options.olderNode?.problem("version 2", at: $0) }
         result.definition.tables = dependencies.tables.definitions
         result.definition.use(dependencies.payloads)
         result.broken = dependencies.broken
@@ -190,7 +187,6 @@ package struct RuleFileLoader {
             guard let transformation = $0.transformation, let place = places[transformation.name] else { return nil }
             return TransformationDefinition(transformation: transformation, isEnabled: $0.isEnabled, place: place)
         }.sorted { $0.place < $1.place }
-        problems += documents[.transformation].compactMap { options.olderNode?.problem("a transformation", at: $0.key) }
     }
 
     private mutating func read<Reader: StageReader>(_ kind: ResourceKind, as _: Reader.Type) -> [Reader] {
@@ -289,9 +285,6 @@ package struct RuleFileLoader {
                     RowCondition.compile($0, ruleID: "", outputs: columns, version: object.version).diagnostics
                 }
             }
-        }
-        if type.name == ArchiveSink.typeName, let stream = node["stream"], let olderNode = options.olderNode {
-            context.report(olderNode.problem("a stream", at: stream))
         }
         let values = type.actionFields.read(node, &context)
         let reference = type.connectorReference(in: node)
@@ -395,7 +388,7 @@ package struct RuleFileLoader {
         var reader = RuleReader(
             rule, declared: declared, sources: declaredSources, dependencies: dependencies,
             external: options.externalActions,
-            elsewhere: options.actionsElsewhere, olderNode: options.olderNode,
+            elsewhere: options.actionsElsewhere,
             hasStateDefaults: options.hasStateDefaults)
         let definition = reader.read()
         problems += reader.context.problems

@@ -9,7 +9,6 @@ struct RuleReader {
     private let sources: DeclaredNames
     private let external: Set<String>
     private let elsewhere: [String: String]
-    private let olderNode: OlderNode?
     private let hasStateDefaults: Bool
     private let dependencies: RuleDependencies
     private(set) var context: ReadContext
@@ -20,9 +19,8 @@ struct RuleReader {
     init(
         _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, dependencies: RuleDependencies,
         external: Set<String> = [],
-        elsewhere: [String: String] = [:], olderNode: OlderNode? = nil, hasStateDefaults: Bool = true
+        elsewhere: [String: String] = [:], hasStateDefaults: Bool = true
     ) {
-        self.olderNode = olderNode
         self.hasStateDefaults = hasStateDefaults
         self.dependencies = dependencies
         self.rule = rule
@@ -108,13 +106,6 @@ struct RuleReader {
                     .unknownReference, "the source \"\(id)\" is not defined",
                     hint: sources.nearest(toID: id).map { "did you mean \"\($0)\"?" } ?? "define it under sources.mqtt")
             )
-        }
-        // A wildcard compiles on every version.
-        for event in [EventName.messageQueued, .messageTransformationFailed] {
-            guard let olderNode, compiled?.topics.contains(.event(event)) == true,
-                event.topics.contains(where: { sql.contains($0) })
-            else { continue }
-            context.report(olderNode.problem(event.topics[0], at: node))
         }
         return compiled
     }

@@ -211,7 +211,7 @@ struct QueueCatalog: Sendable, Equatable {
             for number in [entry.releasedOrigin, entry.leases[0].epoch] { buffer.append(littleEndian: number) }
             buffer.append(list: entry.streams) { buffer.append(counted: $0.bytes) }
         }
-        // The leases of further partitions, which exist from feature level 8 on.
+        // The leases of further partitions follow, if there are any.
         for (index, entry) in entries.enumerated() {
             for lease in entry.leases.dropFirst() {
                 for number in [UInt64(index), lease.epoch] { buffer.append(littleEndian: number) }

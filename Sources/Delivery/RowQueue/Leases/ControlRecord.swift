@@ -13,7 +13,7 @@ enum ControlRecord {
     case move(key: UInt64, epoch: UInt64, to: String)
     case grant(key: UInt64, epoch: UInt64, to: String)
     /// Replaces a queue's partitions by one for each of the cores, if the first core holds them all. That core passes the new
-    /// ones on. From feature level 8 on.
+    /// ones on.
     case divide(key: UInt64, epoch: UInt64, among: [String])
     /// A core that has applied its own knows all that it had submitted before.
     case checkIn(run: UInt64, number: UInt64)

@@ -27,10 +27,8 @@ package final class SharedRowLog: RowLog {
         /// So much is unconfirmed that publishers should wait.
         package static let behind = Conditions(rawValue: 1 << 4)
         package static let overfull = Conditions(rawValue: 1 << 5)
-        /// All nodes understand ``ControlRecord/divide(key:epoch:among:)``.
-        package static let knowsPartitions = Conditions(rawValue: 1 << 6)
         /// This core's copy has not caught up with the leader's since it started or joined.
-        package static let catchingUp = Conditions(rawValue: 1 << 7)
+        package static let catchingUp = Conditions(rawValue: 1 << 6)
     }
 
     /// What has happened since the queues' thread last asked.

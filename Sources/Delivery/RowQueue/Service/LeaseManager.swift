@@ -95,7 +95,7 @@ struct LeaseManager {
         // A leader that does not run this version of the action keeps the number of partitions.
         let reader = cluster.queues[stream].flatMap { $0.action.isUnavailable ? nil : $0.reader }
         let policy = reader?.senderPolicy ?? SenderPolicy(maxSenders: leases.count)
-        guard leases.count > 1 || policy.maxSenders > 1 && log.conditions.contains(.knowsPartitions) else { return nil }
+        guard leases.count > 1 || policy.maxSenders > 1 else { return nil }
         var queue = SenderPlanner.Queue(leases: leases, policy: policy)
         let ends = log.store.withStore { $0.ends(of: streams.map(\.id)) } ?? [:]
         queue.rows = streams.size(in: log).rows
