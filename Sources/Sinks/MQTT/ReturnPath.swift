@@ -43,7 +43,7 @@ final class ReturnPath {
             view.isRetained ? nil : message.packet
         }
         guard isEcho != true else { return false }
-        if view.isRetained { mirror?.noteReceived(view, now: now) }
+        if view.isRetained { mirror?.noteReceived(topic: view.topic, payload: view.payload) }
         return true
     }
 
@@ -58,7 +58,7 @@ final class ReturnPath {
         // A pause between the two readings must not make the row seem newer than a message that it has crossed.
         let now = MonotonicClock.milliseconds
         let age = max(0, runtime.read().wall - row.eventMilliseconds)
-        mirror?.noteConfirmed(row, madeAt: now - age, now: now) { [version] in
+        mirror?.noteConfirmed(topic: row.target, payload: row.body, madeAt: now - age, now: now) { [version] in
             let record = MQTTRecord(row.headers)
             let properties = OutputBuffer(capacity: 16)
             PublishView.forwardableProperties(of: record.properties, to: properties)

@@ -175,7 +175,7 @@ final class SourceInbox: @unchecked Sendable {
             if !isSubscribed { path.own?.interrupt(now: now) }
             add(path.own?.age(now: now) ?? [], for: path.source)
             guard path.mirror?.hasCorrections == true else { continue }
-            add(path.mirror?.takeCorrections(sentUntil: sentUntil(path.source), now: now) ?? [], for: path.source)
+            add(path.mirror?.takeCorrections(sentUntil: sentUntil(path.source)) ?? [], for: path.source)
         }
         offer()
     }
@@ -218,6 +218,7 @@ final class SourceInbox: @unchecked Sendable {
         round.outstanding = sources.count
         guard !sources.isEmpty else { return acknowledge(round) }
         offered = round
+        for path in returnPaths { path?.mirror?.noteOffered() }
         for source in sources { hand(source, of: round) }
     }
 
@@ -226,6 +227,7 @@ final class SourceInbox: @unchecked Sendable {
             round.outstanding -= 1
             guard round.outstanding == 0 else { return }
             offered = nil
+            for path in returnPaths { path?.mirror?.noteApplied(now: MonotonicClock.milliseconds) }
             offer()
             return notify(.advanced)
         }
