@@ -35,16 +35,13 @@ def test_each_row_is_read_in_the_format_of_its_time(sluice: Any) -> None:
         assert [row["t"] for row in archive.parse(search("--select", "payload.temp AS t").stdout)] == expected
 
     def edit(temp: str) -> str:
-        node.write_rules("formats.yaml", declared(temp))
-        return node.ctl("rules", "reload").stdout
+        return node.reload_rules("formats.yaml", declared(temp))
 
     send(b'{"temp": 80}', [80])
     assert "warning" not in edit("int32 temp = 1")
     send(field(1, 90), [80, 90])
     assert "has no field `tmep`" in search("--where", "payload.tmep > 80").stderr
-    # If the node notices the file before the reload, the warning is in its log instead.
-    reloaded = edit("sint32 temp = 1")
-    wait_for(lambda: "was `int32 temp`, and is `sint32 temp`" in reloaded + node.output, what="the warning")
+    assert "was `int32 temp`, and is `sint32 temp`" in edit("sint32 temp = 1")
     send(field(1, 200), [80, 90, 100])
 
     with node.stopped():

@@ -234,6 +234,20 @@ class Sluice:
         new.write_text(text)
         new.rename(self.rules_folder / name)
 
+    def reload_rules(self, name: str, text: str) -> str:
+        """Writes a rule file, and returns the output of the `rules reload` that applies it.
+
+        After `write_rules`, the folder's watcher could apply the file first. Here it waits, because the file is still open.
+        """
+        since = len(self.output)
+        with (self.rules_folder / name).open("w") as file:
+            file.write(text)
+            file.flush()
+            output = self.ctl("rules", "reload").stdout
+        # The watcher's own load must not pick up the test's next edit.
+        self.wait_for_output("a rule file changed", since=since)
+        return output
+
     def ctl(self, *arguments: str, check=True) -> subprocess.CompletedProcess:
         # `ctl --config FILE …`: the file's own node is the one that is spoken to.
         return run_sluice("ctl", "--config", str(self.config), *arguments, check=check, env=self.environment)
