@@ -8,7 +8,7 @@ from support import doctor
 from support.access import BUILT_IN, acl, connack, suback, token
 from support.api import serve
 from support.broker import counters, run_sluice
-from support.cluster import KEEPING, cores, wait_for_session_log
+from support.cluster import KEEPING, cores
 from support.mqtt import Client
 from support.proxy import Behind, v1
 from support.waiting import wait_for
@@ -221,8 +221,6 @@ def test_a_stored_delayed_message_needs_its_senders_right(sluice, cluster, clien
     rewrite = {"action": "publish", "source_topic": "door", "re": "^door$", "dest_topic": "lock"}
     config = {"authentication": [BUILT_IN], "rewrite": [rewrite]}
     nodes = cores(cluster, "n1", "n2", "n3", config={**KEEPING, **config}) if is_clustered else [sluice(config)]
-    if is_clustered:
-        wait_for_session_log(nodes, 3)
     first, last = nodes[0], nodes[-1]
     senders = ("guest", "former", "owner")
     for user in senders:

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.api import MASK, Tail, brokers, serve, serve_cluster, shared_cluster
+from support.barrier import wait_until_settled
 from support.cluster import name, rule_ids
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
@@ -81,7 +82,8 @@ def test_objects_on_a_lone_node_deliver_survive_a_kill_and_are_deleted_in_order(
 def test_objects_run_on_every_node_of_a_cluster(cluster, faulty_receiver):
     nodes, receiver = serve_cluster(cluster), faulty_receiver()
     create_pipeline(nodes[1].api, receiver.url)
-    wait_for(lambda: all(rule_ids(node) == ["forward"] for node in nodes))
+    wait_until_settled(nodes)
+    assert all(rule_ids(node) == ["forward"] for node in nodes)
     assert [deliver(node.api, receiver).headers["Authorization"] for node in nodes] == [TOKEN] * 3
     metrics = nodes[0].api.get("rules/forward/metrics")
     assert (metrics["metrics"]["matched"], [n["metrics"]["matched"] for n in metrics["node_metrics"]]) == (3, [1] * 3)
@@ -93,7 +95,8 @@ def test_objects_run_on_every_node_of_a_cluster(cluster, faulty_receiver):
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(lambda n: nodes[n % 2].api.post("rules", {"id": added[n], "sql": SQL}, 201), range(6)))
     nodes[2].start()
-    wait_for(lambda: all(rule_ids(node) == ["forward", *added] for node in nodes))
+    wait_until_settled(nodes)
+    assert all(rule_ids(node) == ["forward", *added] for node in nodes)
     assert deliver(nodes[2].api, receiver).headers["Authorization"] == TOKEN
 
 
@@ -204,7 +207,7 @@ def test_webhooks_test_sends_one_request_and_stores_nothing(api, faulty_receiver
 def create_webhook(nodes, webhook, url, **options):
     """Its trigger is its name."""
     nodes[0].api.post("webhooks", {"name": webhook, "trigger": webhook, "url": url, **options}, 201)
-    wait_for(lambda: all(any(webhook in rule for rule in rule_ids(node)) for node in nodes))
+    wait_until_settled(nodes)
 
 
 def test_a_webhook_is_paused_resumed_and_deleted_on_all_nodes(nodes, faulty_receiver):
@@ -222,7 +225,8 @@ def test_a_webhook_is_paused_resumed_and_deleted_on_all_nodes(nodes, faulty_rece
     wait_for(lambda: attempts == {(nodes[0].ask("sinks show", "held").get("sender"), 200)}, what=f"only {attempts}")
     assert sorted(request.json["payload"] for request in receiver.accepted) == [name(node) for node in nodes]
     api.delete("webhooks/held")
-    wait_for(lambda: not any("held" in rule for node in nodes for rule in rule_ids(node)))
+    wait_until_settled(nodes)
+    assert not any("held" in rule for node in nodes for rule in rule_ids(node))
 
 
 def test_dead_letters_of_all_nodes_are_paged_replayed_and_purged(nodes, faulty_receiver):

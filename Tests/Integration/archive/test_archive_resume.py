@@ -9,7 +9,8 @@ import pytest
 
 from support.api import serve
 from support.archive import archives, background, command, wait_until_written
-from support.cluster import KEEPING, cores, rule_ids
+from support.barrier import wait_until_settled
+from support.cluster import KEEPING, cores
 from support.replays import begin, ended, job, message, write_history
 from support.rule_texts import sink_lines
 from support.state import hook, rule_text
@@ -86,7 +87,7 @@ def test_a_small_replicated_buffer_slows_a_replay_that_outlasts_its_node(cluster
     wait_until_written(first)
     first.write_rules("r.yaml", rule_text(r=rule))
     first.ask("rules reload")
-    wait_for(lambda: "r" in rule_ids(second))
+    wait_until_settled(nodes)
     first.ask("sinks pause", "http:r~1")
     identifier = begin(second, to_rule="r")
     wait_for(lambda: job(second, identifier)["replayed"] and sum(n.sink("http:r~1")["queuing"] for n in nodes) > 50)

@@ -7,7 +7,8 @@ import time
 import pytest
 
 from support.archive import archives, query
-from support.cluster import cores, join, name, rule_ids, wait_for_nodes
+from support.barrier import wait_until_settled
+from support.cluster import cores, join, name, wait_for_nodes
 from support.mqtt import Client, Closed
 from support.streams import PahoReader, history, payloads
 from support.waiting import wait_for
@@ -20,7 +21,7 @@ def streaming(cluster, **keys):
     flow = {"trigger": "chat/#", "stream": True, "rotate": {"size": "16KB"}, **keys}
     nodes[0].write_rules("archive.yaml", archives(flow=flow)["archive.yaml"])
     nodes[0].ask("rules reload")
-    wait_for(lambda: all(rule_ids(node) for node in nodes))
+    wait_until_settled(nodes)
     return nodes
 
 

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from support.barrier import wait_until_settled
 from support.broker import free_port
 from support.cluster import cores, join, wait_for_nodes
 from support.disk import ENDLESS
@@ -28,7 +29,8 @@ def test_bursts_of_messages_that_differ_in_one_thing_arrive_as_they_were_sent(cl
     publisher, subscriber, member = client(here, version=5), client(there, version=5), client(there, version=5)
     member.subscribe("$share/g/t/group")
     subscriber.subscribe("t/#", "ready", qos=1, options=RETAIN_AS_PUBLISHED)
-    wait_for(lambda: all(publisher.publish(name, qos=1) == 0 for name in ("ready", "t/ready")), 10, "the routes")
+    wait_until_settled([here, there])
+    assert all(publisher.publish(name, qos=1) == 0 for name in ("ready", "t/ready"))
     while subscriber.message().topic != "t/ready":
         pass
     choices = {

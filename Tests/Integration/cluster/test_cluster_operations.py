@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from support.barrier import wait_until_settled
 from support.broker import ROOT, Refused, binary, clean_environment, free_port, run_sluice, to_yaml
 from support.cluster import alarms, cores, is_listening, join, member, name, rule_ids, status, wait_for_nodes
 from support.dns import NameServer
@@ -417,7 +418,7 @@ def test_a_node_of_its_own_takes_another_name_with_all_that_it_has(cluster):
     node.wait_for_output("Rules are active", since=before)
     join(other, node)
     wait_for_nodes([node, other], 2)
-    wait_for(lambda: rule_ids(other) == ["own"], 15, lambda: f"the rule: {rule_ids(other)}")
+    assert rule_ids(other) == ["own"]
     assert "rules_drift" not in node.ctl("alarms", "activated").stdout
 
 
@@ -704,7 +705,7 @@ def test_who_has_refused_a_node_that_is_in_no_cluster_with_it_is_no_problem(clus
 def test_a_node_that_is_killed_while_it_leaves_has_the_rules_all_the_same(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     apply(nodes[0], "shared.yaml", rule("shared"))
-    wait_for(lambda: rule_ids(nodes[2]) == ["shared"], 15, "the rule")
+    wait_until_settled(nodes)
     leaving = threading.Thread(target=lambda: nodes[2].ctl("cluster", "leave", check=False))
     leaving.start()
     wait_for(lambda: "The node left its cluster." in nodes[2].output, 20, "its way out")

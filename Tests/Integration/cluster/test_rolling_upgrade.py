@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from support import doctor
+from support.barrier import wait_until_settled
 from support.broker import Sluice, binary, merge
 from support.cluster import leader, status
 from support.mqtt import Client, Closed, unique
@@ -115,7 +116,8 @@ def under_load(site: Site, victim: Sluice, receiver) -> Iterator[Load]:
     """At its end, the subscribers and the webhook must have every acknowledged message."""
     url = f"http://127.0.0.1:{receiver.port}"
     site.cores[0].write_rules("all.yaml", webhook_rule("all", "+/+/1", url, select="topic, payload"))
-    wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what="the rule")
+    site.cores[0].ask("rules reload")
+    wait_until_settled(site.nodes)
     with Load(site, victim) as load, changing_retained(site.port):
         yield load
         load.finish()

@@ -11,6 +11,7 @@ import struct
 import urllib.request
 
 from support.api import serve
+from support.barrier import wait_until_settled
 from support.broker import free_port, run_sluice
 from support.cluster import cores, join, member, name, rule_ids, status, wait_for_nodes
 from support.faults import rule
@@ -114,7 +115,8 @@ def test_a_replicant_starts_with_its_rules_when_no_core_answers_and_keeps_a_roll
     replicant.write_rules("b.yaml", rule("undone"))
     wait_for(lambda: rule_ids(core) == ["applied", "undone"], 15, "the replicant's rule")
     run_sluice("rules", "rollback", str(generation), "--config", str(core.config))
-    wait_for(lambda: rule_ids(replicant) == ["applied"], 10, "the rollback")
+    wait_until_settled([core, replicant])
+    assert rule_ids(replicant) == ["applied"]
     replicant.terminate()
     assert members(core) == [name(core)]
     core.terminate()

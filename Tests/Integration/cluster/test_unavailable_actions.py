@@ -45,7 +45,7 @@ def test_another_node_sends_the_rows_of_a_new_node_without_the_variables(cluster
     second = cluster("n2", role=role)
     join(second, first)
     wait_for_nodes([first, second], 2 if role == "core" else 1)
-    wait_for(lambda: rule_ids(second) == ["header", "url"])
+    assert rule_ids(second) == ["header", "url"]
     publisher = client(second)
     for topic in ("header", "url"):
         publish(publisher, topic, 0)

@@ -13,6 +13,7 @@ import pytest
 from dnslib import DNSRecord
 
 from support.bare_host import TOP, bare_host
+from support.barrier import wait_until_settled
 from support.broker import ROOT, binary, to_yaml
 from support.certificates import server_context
 from support.cluster import wait_for_nodes
@@ -230,7 +231,8 @@ def test_a_cluster_forms_and_shares_a_retained_message(host, cluster):
         node.ask("cluster join", nodes[0].mesh, timeout=60)
     wait_for_nodes(nodes, len(nodes) - 1)
     nodes[-1].ctl("publish", "in/a", "from the replicant", "--retain", "--qos", "1")
-    wait_for(lambda: "in/a" in nodes[0].ctl("retainer", "topics").stdout, what="the retained message")
+    wait_until_settled(nodes)
+    assert "in/a" in nodes[0].ctl("retainer", "topics").stdout
     for node in reversed(nodes):
         node.terminate()
 

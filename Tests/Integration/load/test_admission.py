@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.api import brokers, serve
-from support.cluster import alarms, cores, wait_for_session_log
+from support.barrier import wait_until_settled
+from support.cluster import alarms, cores
 from support.mosquitto import Mosquitto
 from support.mqtt import CONNACK, PUBACK, PUBREC, Client, Will, unique
 from support.replication import PERSISTENT, UNLIMITED, log_leader
@@ -226,7 +227,7 @@ def test_a_cluster_serves_bystanders_during_broadcasts(cluster):
     nodes = [serve(cluster, name, config=UNLIMITED, rules=files(RULES)) for name in ("n1", "n2", "n3")]
     for node in nodes[1:]:
         node.ask("cluster join", nodes[0].mesh, timeout=60)
-    wait_for_session_log(nodes, 3)
+    wait_until_settled(nodes)
     leave_sessions(nodes, "all", 10_000)
     with watching(nodes[0], nodes[2]) as clients:
         for name, produce in PRODUCERS.items():

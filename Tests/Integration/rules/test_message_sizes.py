@@ -5,7 +5,7 @@ import json
 import random
 
 from support.broker import run_sluice
-from support.cluster import cores, wait_for_session_log
+from support.cluster import cores
 from support.waiting import wait_for
 
 LARGE = {"mqtt": {"max_packet_size": "16MB"}}
@@ -119,7 +119,6 @@ def test_a_large_row_is_replicated_and_read_from_another_node(cluster, client, f
         },
     }
     nodes = cores(cluster, "n1", "n2", config=LARGE, rules={"a.yaml": json.dumps(rules)})
-    wait_for_session_log(nodes, 2)
     client(nodes[1]).publish("in", BINARY, qos=1)
     assert bodies(flask_receiver, "/raw", 1) == [BINARY]
     assert base64.b64decode(archived(nodes[0], 1)[0]["payload"]) == BINARY

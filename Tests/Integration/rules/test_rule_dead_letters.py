@@ -6,8 +6,9 @@ import subprocess
 import pytest
 
 from support.archive import PUBLISHED, archives, query, trace
+from support.barrier import wait_until_settled
 from support.broker import binary, to_yaml
-from support.cluster import KEEPING, alarms, cores, rule_ids
+from support.cluster import KEEPING, alarms, cores
 from support.disk import fill, lasting_disk
 from support.mqtt import Closed
 from support.replication import destroy, log_leader
@@ -242,7 +243,7 @@ def test_a_cluster_keeps_them_when_their_node_is_lost(cluster, client, faulty_re
     nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING)
     edit(nodes[0], broken=rule(FAILING, hook))
     lost = next(node for node in nodes[1:] if node is not log_leader(nodes))
-    wait_for(lambda: rule_ids(lost) == ["broken"])
+    wait_until_settled(nodes)
     publish(client(lost), range(5))
     destroy(lost)
     others = [node for node in nodes if node is not lost]

@@ -4,8 +4,9 @@ import re
 
 import pytest
 
+from support.barrier import wait_until_settled
 from support.broker import merge, run_sluice, to_yaml
-from support.cluster import alarms, cores, join, rule_ids, wait_for_nodes
+from support.cluster import alarms, cores, join, wait_for_nodes
 from support.mosquitto import Mosquitto
 from support.mqtt import PUBREC
 from support.mqtt_link import Link
@@ -338,7 +339,7 @@ def test_a_source_that_waits_for_the_action_does_not_starve_it(sluice, client, c
 def test_one_node_of_a_cluster_has_the_connection(cluster, client, remote):
     nodes = cores(cluster, "n1", "n2", "n3")
     edit(nodes[0], rules(remote, {"clientid": "site", "proto_ver": "v5"}))
-    wait_for(lambda: all(rule_ids(node) for node in nodes))
+    wait_until_settled(nodes)
     central = subscriber(client, remote)
     for count in (1, 2):
         connected = wait_for(lambda: next(filter(is_connected, nodes), None))

@@ -10,8 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from support.api import serve
+from support.barrier import wait_until_settled
 from support.broker import Sluice, free_port, run_sluice, to_yaml
-from support.cluster import cores, wait_for_session_log
+from support.cluster import cores
 from support.connect_proxy import ConnectProxy
 from support.importing import Imported
 from support.mosquitto import Mosquitto
@@ -264,7 +265,7 @@ def test_a_cluster_stays_online_when_its_connection_moves(cluster, client, closi
     stopped.terminate()
     assert watcher.message().payload == b"online"
     stopped.start()
-    wait_for_session_log(nodes, 3)
+    wait_until_settled(nodes)
     log_leader(nodes).kill()
     assert [message.payload for message in watcher.receive(2)] == [b"offline", b"online"]
 

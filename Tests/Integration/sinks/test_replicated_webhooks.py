@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from support.barrier import wait_until_settled
 from support.broker import Refused, Sluice
 from support.cluster import alarms, cores, join, rule_ids, wait_for_nodes
 from support.cluster import name as node_name
@@ -192,14 +193,15 @@ def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, 
         nodes[1].ctl("rules", "reload")
 
     install(rule("hook", outage.url))
-    wait_for(lambda: all(rule_ids(node) == ["hook"] for node in nodes), 15, "the rule")
+    wait_until_settled(nodes)
     publish(client(nodes[0], "c"), range(20))
     leader = holder(nodes, 20)
     follower = next(node for node in nodes if node is not leader)
     follower.ctl("actions", "pause", SINK)
     wait_for(lambda: leader.ask("sinks show", SINK)["paused"], 10, "the pause on the leader")
     install(rule("renamed", outage.url))
-    wait_for(lambda: all(rule_ids(node) == ["renamed"] for node in nodes), 15, "the renamed rule")
+    wait_until_settled(nodes)
+    assert all(rule_ids(node) == ["renamed"] for node in nodes)
     receiver = faulty_receiver()
     install(rule("renamed", receiver.url))
     publish(client(follower, "c"), range(20, 40), "renamed/a")

@@ -5,8 +5,9 @@ import json
 import pytest
 
 from support.api import MASK, serve
+from support.barrier import wait_until_settled
 from support.broker import free_port
-from support.cluster import alarms, cores, name, rule_ids
+from support.cluster import alarms, cores, name
 from support.killing import Publisher
 from support.servers import (
     InfluxDBTarget,
@@ -47,7 +48,7 @@ def test_no_row_is_lost_when_the_server_and_then_the_sending_core_are_killed(clu
     nodes = cores(cluster, "n1", "n2", "n3", env=target.environment)
     nodes[0].write_rules("out.yaml", target.rules(buffer={"replicate": "always"})["out.yaml"])
     nodes[0].ask("rules reload")
-    wait_for(lambda: all(rule_ids(node) == ["out"] for node in nodes))
+    wait_until_settled(nodes)
     publishers = [Publisher(node, f"c{n}", "in/a", 2, rate=300, size=12) for n, node in enumerate(nodes)]
     for publisher in publishers:
         publisher.start()

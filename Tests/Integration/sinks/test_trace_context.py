@@ -41,7 +41,6 @@ def test_a_stored_row_keeps_it_through_a_crash_and_an_edit(sluice, client, fault
 def test_a_replicated_row_keeps_it_through_retries(cluster, client, faulty_receiver):
     receiver = faulty_receiver(lambda request, number: 503 if number < 3 else None)
     for node in cores(cluster, "n1", "n2", "n3", rules=hook(receiver)):
-        wait_for(lambda node=node: node.ask("rules list"))
         publish(client(node, version=5), PARENT)
     assert contexts(receiver, 3) == [(PARENT, "a=1")] * 3
 

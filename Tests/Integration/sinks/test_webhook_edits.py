@@ -7,8 +7,9 @@ import random
 import pytest
 
 from support.api import serve
+from support.barrier import wait_until_settled
 from support.broker import run_sluice
-from support.cluster import alarms, cores, join, rule_ids
+from support.cluster import alarms, cores, join
 from support.sizes import size
 from support.waiting import wait_for
 
@@ -188,7 +189,7 @@ def test_a_restarted_core_admits_clients_only_with_the_edit_that_it_missed(clust
     """Rows of an earlier version of a webhook are sent first, so they would overtake the backlog."""
     nodes = cores(cluster, *"abc")
     install(nodes[0], [webhook(outage.url + "/old")])
-    wait_for(lambda: rule_ids(nodes[2]) == ["r"])
+    wait_until_settled(nodes)
     nodes[2].terminate()
     slow_to_load = {f"x{n}": {"sql": SQL.replace("t/#", f"x/{n}"), "actions": [{"console": {}}]} for n in range(800)}
     nodes[0].write_rules("x.yaml", json.dumps({"version": 1, "rules": slow_to_load}, indent=1))
@@ -225,7 +226,7 @@ class History:
         install(
             self.nodes[0], [self.action(hook) for hook in self.hooks] + [{"console": {}, "when": "n < 0"}], self.rule
         )
-        wait_for(lambda: len({node.ask("status")["rules_generation"] for node in self.nodes}) == 1)
+        wait_until_settled(self.nodes)
 
     def publish(self, client):
         numbers = range(self.published, self.published + self.chance.choice([4, 40]))

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from support.barrier import wait_until_settled
 from support.cluster import KEEPING, alarms, cores, join, name, wait_for_nodes
 from support.killing import Publisher
 from support.replication import PERSISTENT, Site, log_leader, wait_for_equal_stores
@@ -133,8 +134,8 @@ def test_edits_drain_the_inputs_of_all_nodes_and_a_failover_restores_no_forgotte
     def apply(condition: str) -> None:
         text = rule_text(sums={"sql": YEARLY.format(condition), "actions": hook(receiver.url)})
         generation = nodes[0].ask("rules apply", "state.yaml", text)["generation"]
-        for node in nodes:
-            wait_for(lambda node=node: [rule["generation"] for rule in node.ask("rules list")] == [generation])
+        wait_until_settled(nodes)
+        assert all([rule["generation"] for rule in node.ask("rules list")] == [generation] for node in nodes)
 
     for turn, condition in enumerate(["", "WHERE payload.temp > 0", ""]):
         apply(condition)

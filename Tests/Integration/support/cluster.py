@@ -1,9 +1,9 @@
 """Nodes of a cluster, as child processes on loopback."""
 
-import json
 import secrets
 import socket
 
+from .barrier import wait_until_settled
 from .broker import Refused, Sluice, free_port, merge
 from .waiting import wait_for
 
@@ -75,11 +75,8 @@ def join(node: Sluice, first: Sluice, *options) -> None:
 
 
 def wait_for_nodes(nodes, voters: int) -> None:
-    """Until all of them see all of them, and the cores vote in the session log too."""
-    for node in nodes:
-        wait_for(lambda: len((found := status(node))["running_nodes"]) == len(nodes) and found["voters"] == voters, 20,
-                 lambda: f"{len(nodes)} nodes, {voters} voters:\n{json.dumps(status(node), indent=1)}\n{node.output[-3000:]}")
-    wait_for_session_log(nodes, voters)
+    """Waits until they are the running members, the cluster has so many voters, and they have settled."""
+    wait_until_settled(nodes, voters)
 
 
 def session_log(node: Sluice) -> dict:
@@ -90,10 +87,7 @@ def session_log(node: Sluice) -> dict:
 def wait_for_session_log(nodes: list[Sluice], voters: int) -> None:
     """Until each of them is served by a leader with so many voters."""
     def is_served(node: Sluice) -> bool:
-        own = member(node, name(node))
-        if own and "session_log" not in own:  # a benchmark's baseline of an earlier version
-            return True
-        log = own.get("session_log")
+        log = session_log(node)
         return bool(log and log["leader"]) and (voters == 1 or len(log["voters"]) == voters)
 
     for node in nodes:

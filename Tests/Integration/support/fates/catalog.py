@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from enum import IntEnum
 
+from ..barrier import wait_until_settled
 from ..cluster import name, status
 from ..mqtt import Client, Will
 from ..waiting import wait_for
@@ -205,8 +206,7 @@ def qos0_not_queued(world: World, topic: str) -> None:
     subscriber = world.offline_subscriber(topic, node)
     world.check(world.publish(topic, qos=0).published().dropped("qos0_msg", subscriber))
     node.ask("conf set", "mqtt.mqueue_store_qos0", "true")
-    for each in world.nodes:
-        wait_for(lambda each=each: "true" in json.dumps(each.ask("conf show", "mqtt.mqueue_store_qos0")))
+    wait_until_settled(world.nodes)
 
 
 @fate
