@@ -2,7 +2,8 @@
 
 LOGS := .build-logs
 PARTS_RUNNER := $(PYTHON) scripts/parts.py
-UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
+TEST_BUNDLE := .build/debug/sluicePackageTests.xctest
+UNIT_TESTS := python3 scripts/unit_tests.py $(TEST_BUNDLE)
 # Without cached bytecode, each worker compiles all tests again.
 PYTEST := env -u PYTHONDONTWRITEBYTECODE $(PYTHON) -m pytest
 PYTEST_ARGS ?=
@@ -16,6 +17,8 @@ TEST_SEEDS := 1 40
 KNOWN_FAILURES := --known Tests/Simulation/known-failures.txt
 
 # Optional folders outside the repository. Their checks are reported as skipped when they are missing.
+# `make ci` accepts those skips only for the variables that are not set at all.
+UNSET_FOLDERS := $(foreach name,RULE_VECTORS JSON_SCHEMA_SUITE RELEASED,$(if $($(name)),,$(name)))
 # The rule-SQL vectors (*.jsonl):
 RULE_VECTORS ?=
 override RULE_VECTORS := $(if $(RULE_VECTORS),$(if $(wildcard $(RULE_VECTORS)/*.jsonl),$(abspath $(RULE_VECTORS))))
@@ -52,6 +55,13 @@ else
 	@$(MAKE) test-build
 	@$(UNIT_TESTS) --filter "$${FILTER:-}"
 endif
+
+BASE ?=
+ROUNDS ?= 20
+
+.PHONY: test-changed
+test-changed: test-build $(VENV)/ready ## run the new and changed tests 20 times under load (BASE=commit, ROUNDS=5)
+	@$(ON_QUICK_BIN) $(PYTHON) scripts/repeat-tests.py $(TEST_BUNDLE) --base "$(BASE)" --rounds "$(ROUNDS)"
 
 # The parts of a run build nothing. The simulation has a clock of its own, so it uses the CPU time that the others leave idle.
 
@@ -147,10 +157,11 @@ released-data released-interface: released-%:
 	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
 
 .PHONY: ci ci-source-checks
-ci: ## what CI runs: `make test`, the checks of the sources, and `make test-all`
+ci: ## what CI runs: `make test`, the checks of the sources, and `make test-all`; fails on an unexpected skip
 	@$(MAKE) test
 	@$(MAKE) --jobs 2 build-all ci-source-checks
 	@$(MAKE) test-all
+	@python3 scripts/check-skips.py $(LOGS) Tests/expected-skips.txt --unset $(UNSET_FOLDERS)
 
 # The optimised build leaves a CPU idle at times, which these use. They do not write to .build.
 ci-source-checks: setup-all
