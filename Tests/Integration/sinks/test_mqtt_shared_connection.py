@@ -195,6 +195,20 @@ def test_retained_messages_converge_on_both_sides(sluice, client, closing, remot
     assert local.message().topic == "home/end"
 
 
+def test_retained_messages_that_both_sides_change_at_once_converge(sluice, client, remote):
+    node = sluice(rules=rules(remote, {"proto_ver": "v5"}, {"retain": "${flags.retain}"}))
+    wait_for(lambda: is_connected(node))
+    site, central = client(node), client(remote)
+    for number in range(100):
+        central.publish(f"home/{number}", "central", retain=True)
+        site.publish(f"home/{number}", "site", retain=True)
+        site.ping()
+    central.ping()
+    wait_for_counters(node, UP, success=100)
+    both = lambda: [retained(client, node), retained(client, remote)]  # noqa: E731
+    wait_for(lambda: (found := both())[0] == found[1], what=both)
+
+
 def test_one_closed_connection_does_not_end_bridge_mode(sluice, client, closing, remote):
     link = closing(Link(remote.port))
     node = sluice(rules=rules(link, {"proto_ver": "v4"}, {"retain": "${flags.retain}"}))
