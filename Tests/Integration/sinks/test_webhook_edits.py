@@ -146,7 +146,9 @@ def test_a_disabled_backlog_is_listed_and_can_be_paused(sluice, client, outage):
     publish(client(node, "c"), range(5))
     install(node, [webhook(outage.url, enable=False)])
     wait_for(
-        lambda: [(one["status"], one["cluster_queued"]) for one in node.ctl_json("actions", "list")] == [("disabled", 5)]
+        lambda: (
+            [(one["status"], one["cluster_queued"]) for one in node.ctl_json("actions", "list")] == [("disabled", 5)]
+        )
     )
     node.ctl("actions", "pause", "r")
     install(node, [webhook(outage.url)])
