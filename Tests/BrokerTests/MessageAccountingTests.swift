@@ -28,7 +28,6 @@ import Testing
 /// Random actions of four clients. A message is accepted once for each session or group that subscribes, and at least
 /// once. It is delivered when it is acknowledged, or with QoS 0 when it is sent.
 private final class AccountingRun {
-    /// No other subscription has its topic filter, so `topics.count` shows whether the group has a route.
     private static let groupFilter = "$share/g/+/0"
 
     private let node: BrokerNode
@@ -117,11 +116,8 @@ private final class AccountingRun {
 
     private func publish(_ topic: String, count: Int) throws {
         let filters = node.clients.map { $0.subscriptions.map(\.filter) }
-        // An ended session's filters leave the session log a commit later. Until then, a message for them has a route.
-        let topics = Set(filters.joined())
-        try wait("the routes are current") { node.statistics.contains { $0 == ("topics.count", topics.count) } }
         let sessions = filters.count { $0.contains(topic) || $0.contains("t/#") }
-        let groups = topic == "t/0" && topics.contains(Self.groupFilter) ? 1 : 0
+        let groups = topic == "t/0" && filters.joined().contains(Self.groupFilter) ? 1 : 0
         accepted += count * max(1, sessions + groups)
         for index in 1...count {
             publisher.publish(topic, "m", qos: index < count && pick(3) == 0 ? .atMostOnce : .atLeastOnce)

@@ -10,7 +10,7 @@ final class EventRecorder: SessionObserver {
         case refused(Attach.Refusal)
         case dropped(position: UInt64)
         case discarded(count: Int)
-        case foundNoMember
+        case foundNoSubscriber
     }
 
     var events: [Event] = []
@@ -31,7 +31,7 @@ final class EventRecorder: SessionObserver {
 
     func dropping(_ session: SessionState, position: UInt64) { events.append(.dropped(position: position)) }
     func discarded(_ count: Int, reason: UInt8, at holder: Holder) { events.append(.discarded(count: count)) }
-    func foundNoMember(_ publish: Publish, from run: UInt64) { events.append(.foundNoMember) }
+    func foundNoSubscriber(_ publish: Publish, from run: UInt64) { events.append(.foundNoSubscriber) }
 
     // The tests read these from the machine's state.
     func reachedBarrier(_ token: UInt64) {}

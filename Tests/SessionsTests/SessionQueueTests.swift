@@ -67,12 +67,18 @@ import Testing
         #expect(try nodes.bodies() == ["t1", "t2", "t6"])
     }
 
+    @Test(arguments: [Copies.unknown, .one, .several])
+    func `a message without a session is reported only if it has no other copy`(copies: Copies) throws {
+        try nodes.send(nodes.publish("t") { $0.copies = copies })
+        #expect(nodes.events == (copies == .one ? [.foundNoSubscriber] : []))
+    }
+
     @Test func `a shared group's message goes to one member, and to an online one if there is any`() throws {
         func publish(_ body: String, turn: UInt32) throws {
             try nodes.send(nodes.publish(body) { ($0.group, $0.turn) = (nodes.bytes("g/t"), turn) })
         }
         try publish("t0", turn: 0)
-        #expect(nodes.events == [.foundNoMember])
+        #expect(nodes.events == [.foundNoSubscriber])
         for client in ["a", "b"] { try nodes.connect(client, filter: "$share/g/t") }
         try publish("t1", turn: 0)
         try publish("t2", turn: 1)

@@ -53,6 +53,7 @@ final class Delivery {
             if target.pointee.noLocal, message.traits.publisherID == session.id {
                 let delivery = DeliveryTraits(qos: message.traits.qos, isRetained: message.traits.isRetained)
                 drops.dropped(message, as: delivery, session: session, reason: .noLocal)
+                publication.isTaken = true
                 return
             }
             if target.pointee.onlyLocal, message.traits.publisherID != session.id { return }
@@ -79,6 +80,7 @@ final class Delivery {
         }
         // It gets these from the session log.
         if qos > 0, session.isPersistent { return }
+        publication.isTaken = true
         let isSent = session.unretainedWriter?._withUnsafeGuaranteedRef { writer in
             transmitAtOnce(
                 message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session,
@@ -148,6 +150,7 @@ final class Delivery {
         identifiers: SubscriptionIdentifiers, session: Session
     ) {
         guard qos == 0 || !session.isStored else { return }
+        publication.isTaken = true
         let queued = QueuedMessage(
             message: publication.copy(of: message), qos: qos, isRetained: isRetained, identifiers: identifiers)
         moves.park(queued, for: session)

@@ -94,6 +94,17 @@ final class DropReporter {
         if rules.wantsDropped { rules.messageDropped(message, reason: reason.text) }
     }
 
+    /// Counts a message that has reached no subscriber, unless a rule consumes it. [EMQX metrics: messages.dropped]
+    /// - Returns: false if a rule consumes it.
+    @discardableResult @inline(never)
+    func foundNoSubscriber(_ message: MessageView, on route: Route) -> Bool {
+        if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return false }
+        if !message.topic.starts(with: "$SYS/".utf8) { counters.countMessagesDropped(.noSubscribers) }
+        if route.isCounted { context.countedTopics?.find(message.topic)?.countDropped() }
+        if rules.wantsDropped { rules.messageDropped(message, reason: MessageDropReason.noSubscribers.text) }
+        return true
+    }
+
     func dropped(_ message: Message, reason: MessageDropReason) {
         withExtendedLifetime(message) { dropped(message.view, reason: reason) }
     }

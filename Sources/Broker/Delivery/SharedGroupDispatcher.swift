@@ -10,6 +10,7 @@ final class SharedGroupDispatcher {
 
     private let context: ShardContext
     private let router: Router
+    private let routes: RouteResolver
     private let delivery: Delivery
     private let drops: DropReporter
     private let moves: MovingSessions
@@ -21,11 +22,12 @@ final class SharedGroupDispatcher {
     private var storedMembers: [[UInt8]: GroupMembers] = [:]
 
     init(
-        router: Router, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
+        router: Router, routes: RouteResolver, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
         queues: (any MessageQueuing)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context
         self.router = router
+        self.routes = routes
         self.delivery = delivery
         self.drops = drops
         self.moves = moves
@@ -37,7 +39,7 @@ final class SharedGroupDispatcher {
     /// Delivers to one member of each of the route's groups.
     @inline(never)
     func dispatch(_ message: MessageView, _ publication: inout Publication, route: Route) {
-        for group in route.groups {
+        for group in route.groups where message.traits.qos > 0 || !group.isEmpty {
             deliverToGroup(
                 message, &publication, group: group, client: message.publisherName, mayBeCounted: route.isCounted)
         }
@@ -92,7 +94,8 @@ final class SharedGroupDispatcher {
         var publication = Publication()
         if let group, deliverToMember(message, &publication, group: group, client: client, hop: hop) { return }
         // The last member here has left meanwhile.
-        guard hop.passes < Self.maxPasses, let group else { return drops.dropped(message, reason: .noSubscribers) }
+        guard let group else { return dropInTransit(message) }
+        guard hop.passes < Self.maxPasses else { return drops.dropped(message, reason: .noSubscribers) }
         context.counters.messagesRedispatched.add(1)
         deliverToGroup(message, &publication, group: group, client: client, passes: hop.passes + 1)
     }
@@ -134,10 +137,23 @@ final class SharedGroupDispatcher {
             session.isTerminated || session.subscriptions[ByteString(member.filter)] == nil
         {
             // The member left the group before the message arrived. [MQTT-3.10.4-2]
-            return redispatch(message, group: member.sharedGroup.load(ordering: .relaxed))
+            return reroute(message, to: member.shared.flatMap(router.sharedGroup))
         }
         var publication = Publication(message)
         offer(message.view, &publication, to: member)
+    }
+
+    /// Handles a message whose subscriber has left while it was in transit.
+    /// - Parameter group: nil if no member of a shared group can take it.
+    func reroute(_ message: Message, to group: GroupSnapshot?) {
+        guard group == nil else { return redispatch(message, to: group) }
+        withExtendedLifetime(message) { dropInTransit(message.view) }
+    }
+
+    /// Counts the message as dropped, unless it had other copies and its topic still has subscribers.
+    private func dropInTransit(_ message: MessageView) {
+        let route = routes.route(for: message.topic).takeUnretainedValue()
+        if message.traits.copies != .several || !route.hasSubscribers { drops.foundNoSubscriber(message, on: route) }
     }
 
     /// Chooses another member, because the chosen one has left the group. [MQTT5 §4.8.2]
@@ -148,9 +164,12 @@ final class SharedGroupDispatcher {
     func redispatch(_ message: Message, to group: GroupSnapshot?) {
         guard let group else { return drops.dropped(message, reason: .noSubscribers) }
         context.counters.messagesRedispatched.add(1)
-        var publication = Publication(message)
-        deliverToGroup(
-            message.view, &publication, group: group, client: message.view.publisherName)
+        defer { withExtendedLifetime(message) {} }
+        // The group has accepted the message, so losing it counts even if other subscribers have got it.
+        var publication = Publication(message.traits.copies == .several ? nil : message)
+        var view = message.view
+        view.traits.copies = .unknown
+        deliverToGroup(view, &publication, group: group, client: view.publisherName)
     }
 
     /// Forgets the sticky choices of members that are offline or gone.

@@ -1,5 +1,6 @@
 import Buffers
 import Mesh
+import Sessions
 import Synchronization
 
 /// What one shard sends another: a stream of records in the order in which they were written.
@@ -52,10 +53,12 @@ final class Outbox {
         align()
     }
 
-    func append(_ message: Message, epoch: UInt64) {
+    /// - Parameter copies: replaces the message's own value, which may date from before it was routed.
+    func append(_ message: Message, epoch: UInt64, copies: Copies) {
         referenced += message.byteCount
         begin(.message)
         appendRaw(epoch)
+        appendRaw(copies)
         appendRaw(UInt(bitPattern: Unmanaged.passRetained(message).toOpaque()))
     }
 

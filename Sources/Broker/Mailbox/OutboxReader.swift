@@ -1,11 +1,12 @@
 import Buffers
 import Mesh
+import Sessions
 
 /// Reads the records of a mailbox stream; the counterpart of ``Outbox``. References are taken over from the stream.
 struct OutboxReader {
     enum Record {
         case bytes(MessageView, epoch: UInt64)
-        case message(Message, epoch: UInt64)
+        case message(Message, epoch: UInt64, Copies)
         case shared(Message, Subscription)
         case task(ShardTask)
         /// With the slot of the node that sent it.
@@ -43,8 +44,8 @@ struct OutboxReader {
                 publisher: nil)
             return .bytes(view, epoch: header.epoch)
         case .message:
-            let epoch = read(UInt64.self)
-            return .message(takeReference(Message.self), epoch: epoch)
+            let (epoch, copies) = (read(UInt64.self), read(Copies.self))
+            return .message(takeReference(Message.self), epoch: epoch, copies)
         case .shared:
             let message = takeReference(Message.self)
             return .shared(message, takeReference(Subscription.self))

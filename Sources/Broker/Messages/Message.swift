@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import RuleEngine
+import Sessions
 import Synchronization
 
 /// What a message is besides its bytes. Plain values, so that they can cross shards as bytes.
@@ -23,6 +24,7 @@ struct MessageTraits: BitwiseCopyable {
     var isUnacknowledged = false
     /// Its publisher has the right to a reply on its Response Topic. [ADR-0049]
     var isReplyAuthorized = false
+    var copies = Copies.unknown
 
     /// The ``hops`` of a message that was published for a dead letter. No rule republishes it, and a row that is made from
     /// it is not forwarded as a dead letter again.

@@ -111,27 +111,27 @@ final class PublishPipeline {
     @inline(__always)
     private func deliver(_ message: MessageView, _ publication: inout Publication, route: Route) -> Bool {
         if route.isCounted { context.countedTopics?.find(message.topic)?.countPublished(qos: message.traits.qos) }
-        if route.hasStoredSubscribers(qos: message.traits.qos, context.settings)
-            || congestion.lacksFilters && message.traits.qos > 0
-        {
+        let isAcknowledged = message.traits.qos > 0
+        let isLogged =
+            route.hasStoredSubscribers(qos: message.traits.qos, context.settings)
+            || congestion.lacksFilters && isAcknowledged
+        let copies = (isAcknowledged ? route.copies.acknowledged : route.copies.qos0) + (isLogged ? 1 : 0)
+        let missesNodes = route.hasUnreachableNodes && isAcknowledged
+        let missesSubscribers = missesNodes && route.unreachable.hasSubscribers
+        let mayHaveOthers = isAcknowledged && congestion.hasUnknownSubscribers
+        var message = message
+        message.traits.copies = copies == 1 && !missesSubscribers && !mayHaveOthers ? .one : .several
+        if isLogged {
             publication.storage.formUnion(queues?.publish(message, group: nil) ?? [])
-        } else if congestion.routesLater, message.traits.qos > 0 {
+        } else if congestion.routesLater, isAcknowledged {
             publication.storage.formUnion(routeLater(message, route: route))
         }
-        let missesNodes = route.hasUnreachableNodes && message.traits.qos > 0
         let isHeld = missesNodes && forwarding?.hold(message, &publication, route: route) == true
-        guard route.hasSubscribers else {
-            if isHeld || congestion.hasUnknownSubscribers && message.traits.qos > 0 { return true }
-            if missesNodes, route.unreachable.hasSubscribers {
-                delivery.drops.dropped(message, reason: .nodeDown)
-                return false
-            }
-            // A consuming rule counts as a subscriber.
-            if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
-            // [EMQX metrics: messages.dropped]
-            if !message.topic.starts(with: "$SYS/".utf8) { context.counters.countMessagesDropped(.noSubscribers) }
-            if route.isCounted { context.countedTopics?.find(message.topic)?.countDropped() }
-            if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "no_subscribers") }
+        guard copies > 0 else {
+            // A persistent session on a node that is down is still a subscriber.
+            if isHeld || mayHaveOthers || route.hasUnreachableNodes && route.hasSubscribers { return true }
+            guard missesSubscribers else { return !delivery.drops.foundNoSubscriber(message, on: route) }
+            delivery.drops.dropped(message, reason: .nodeDown)
             return false
         }
         delivery.deliver(message, &publication, route: route, epoch: .max)
@@ -318,7 +318,7 @@ final class PublishPipeline {
             let shard = shards.trailingZeroBitCount
             shards &= shards &- 1
             if byReference {
-                outboxes.outbox(for: shard).append(publication.copy(of: message), epoch: route.epoch)
+                outboxes.outbox(for: shard).append(publication.copy(of: message), epoch: route.epoch, copies: message.traits.copies)
             } else {
                 outboxes.outbox(for: shard).append(message, epoch: route.epoch)
             }
@@ -333,6 +333,8 @@ final class PublishPipeline {
             delivery.deliver(message, &publication, route: $0, epoch: epoch)
         }
         if !moves.outbound.isEmpty { deliverToLeaving(message, &publication, epoch: epoch) }
+        guard !publication.isTaken, message.traits.copies == .one else { return }
+        delivery.drops.foundNoSubscriber(message, on: routes.route(for: message.topic).takeUnretainedValue())
     }
 
     /// Delivers to the sessions whose routes have moved to another shard since `epoch`.
@@ -362,6 +364,13 @@ final class PublishPipeline {
         context.counters.progress.add(1)
         var publication = Publication()
         delivery.deliver(message, &publication, route: route, epoch: .max)
-        if route.remoteShards != 0 { sendToShards(message, &publication, route: route) }
+        let shards = message.traits.qos == 0 ? route.remoteShards : route.liveShards
+        if shards != 0 {
+            var message = message
+            if publication.isTaken || shards.nonzeroBitCount > 1 { message.traits.copies = .several }
+            sendToShards(message, &publication, route: route)
+        } else if !publication.isTaken, message.traits.copies == .one {
+            delivery.drops.foundNoSubscriber(message, on: route)
+        }
     }
 }

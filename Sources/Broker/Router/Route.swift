@@ -76,6 +76,14 @@ struct RouteDraft {
     @inline(__always)
     mutating func addStored(qos: UInt8) { storedQoS = max(storedQoS ?? 0, qos) }
 
+    /// See ``Route/copies``.
+    fileprivate var copies: (qos0: Int, acknowledged: Int) {
+        let hasLiveTarget = targets.contains { $0.qos == 0 || !$0.session.isStored }
+        let others = remoteShards.nonzeroBitCount + remoteNodes.nonzeroBitCount + groups.count { !$0.isEmpty }
+        let liveOthers = liveShards.nonzeroBitCount + liveNodes.nonzeroBitCount + groups.count
+        return (others + (targets.isEmpty ? 0 : 1), liveOthers + (hasLiveTarget ? 1 : 0))
+    }
+
     /// Keeps the buffers for the next match.
     fileprivate mutating func reset() {
         (remoteShards, liveShards, remoteNodes, liveNodes, storedQoS) = (0, 0, 0, 0, nil)
@@ -131,6 +139,9 @@ final class Route {
     /// The highest QoS with which a persistent session on any node subscribes, outside shared groups; nil if none does.
     private(set) var storedQoS: UInt8?
     private(set) var groups: [GroupSnapshot] = []
+    /// How many copies of a message go to this shard's sessions, other shards, other nodes and shared groups. The copy for
+    /// ``storedQoS`` is not among them.
+    private(set) var copies = (qos0: 0, acknowledged: 0)
     /// The rules of this topic, joined so that one scan of the payload serves them all; nil without rules.
     private(set) var rules: RuleSetRunner?
     /// The topic's declaration, validations and transformations; nil without any.
@@ -169,6 +180,7 @@ final class Route {
         (self.number, self.generation, epoch, self.rules) = (number, generation, draft.epoch, rules)
         (remoteShards, liveShards) = (draft.remoteShards, draft.liveShards)
         (remoteNodes, liveNodes, storedQoS) = (draft.remoteNodes, draft.liveNodes, draft.storedQoS)
+        copies = draft.copies
         if hasUnreachableNodes || !draft.unreachable.isEmpty {
             unreachable = draft.unreachable
             hasUnreachableNodes = !unreachable.isEmpty

@@ -48,7 +48,7 @@ final class RuleEvents {
         for event in [EventName.clientConnected, .clientDisconnected] {
             for sink in snapshot.byEvent[event]?.flatMap(\.directWorkers) ?? [] { sink.noteConnectionEvents() }
         }
-        needsPublisher = wantsDelivered || wantsAcked || wantsQueued || wantsDeliveryDropped
+        needsPublisher = wantsDelivered || wantsAcked || wantsQueued || wantsDropped || wantsDeliveryDropped
     }
 
     /// Whether the rows of a connection's event would overtake local rows, which are on their way into the shared log.

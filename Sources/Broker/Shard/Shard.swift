@@ -112,11 +112,11 @@ final class Shard: @unchecked Sendable {
                 source: streams, scheduler: scheduler, records: roles?.holder, context: context),
             sender: roles?.sender, ownership: roles?.holder,
             context: context)
+        routes = RouteResolver(router: router, rules: rules.sets, retained: node.retained, context: context)
         groups = SharedGroupDispatcher(
-            router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
+            router: router, routes: routes, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
             queues: logs, forwarding: forwarding, context: context)
 
-        routes = RouteResolver(router: router, rules: rules.sets, retained: node.retained, context: context)
         payloads = PayloadStage(
             routes: routes, rules: rules, drops: drops, births: BirthTracker(store: node.retained, retained: retained),
             context: context)
@@ -312,9 +312,11 @@ final class Shard: @unchecked Sendable {
             counters.progress.add(1)
             switch record {
             case .bytes(let view, let epoch): pipeline.receiveFromShard(view, copy: nil, epoch: epoch)
-            case .message(let message, let epoch):
+            case .message(let message, let epoch, let copies):
                 referenced += message.byteCount
-                pipeline.receiveFromShard(message.view, copy: message, epoch: epoch)
+                var view = message.view
+                view.traits.copies = copies
+                pipeline.receiveFromShard(view, copy: message, epoch: epoch)
             case .shared(let message, let member):
                 referenced += message.byteCount
                 groups.receive(message, for: member)

@@ -5,7 +5,7 @@ import Sessions
 
 /// A message between nodes:
 ///
-///     length of what follows (4) · flags · hops · 0 · topic count (2) · properties count (4) · client id count (2) · user name
+///     length of what follows (4) · flags · hops · copies · topic count (2) · properties count (4) · client id count (2) · user name
 ///     count (2) · received at (8) · id (16) · [expires at (8)] ·  [group count (2) · passes]
 ///     client id · user name · topic · properties · group · payload
 ///
@@ -72,7 +72,7 @@ struct LinkMessage {
         store(UInt32(truncatingIfNeeded: size - 4), at: 0)
         store(flags, at: 4)
         store(view.traits.hops, at: 5)
-        store(0 as UInt8, at: 6)
+        store(view.traits.copies.rawValue, at: 6)
         store(UInt16(truncatingIfNeeded: view.topic.count), at: 7)
         store(UInt32(truncatingIfNeeded: view.properties.count), at: 9)
         store(UInt16(truncatingIfNeeded: client.count), at: 13)
@@ -201,6 +201,7 @@ struct LinkMessage {
         traits.isDuplicate = flags & Flag.duplicate != 0
         traits.bypassesHooks = flags & Flag.bypasses != 0
         traits.hops = load(UInt8.self, 5)
+        traits.copies = Copies(rawValue: load(UInt8.self, 6)) ?? .unknown
         id = MessageID(high: load(UInt64.self, 25), low: load(UInt64.self, 33))
         var position = Self.headerBytes
         var groupCount = 0

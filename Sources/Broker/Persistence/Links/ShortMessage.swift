@@ -41,6 +41,7 @@ struct ShortMessage {
         private var end = -1
         private var flags: UInt8 = 0
         private var hops: UInt8 = 0
+        private var copies = Copies.unknown
         private var receivedAt: Int64 = 0
         private var id = MessageID(high: 0, low: 0)
         /// Where its topic stands in the batch.
@@ -49,7 +50,7 @@ struct ShortMessage {
         /// The message's publisher is left out.
         @inline(__always)
         mutating func append(_ message: MessageView, to batch: OutputBuffer) {
-            guard batch.count == end, LinkMessage.flags(of: message.traits) == flags, message.traits.hops == hops,
+            guard batch.count == end, LinkMessage.flags(of: message.traits) == flags, message.traits.hops == hops, message.traits.copies == copies,
                 message.traits.receivedAt == receivedAt, message.id.high == id.high, message.properties.count == 0
             else { return appendInFull(message, to: batch) }
             let isSameTopic = compareBytes(Bytes(rebasing: batch.bytes[topic]), message.topic) == 0
@@ -73,7 +74,7 @@ struct ShortMessage {
             message.uncountedPublisher = nil
             LinkMessage.append(message, group: Bytes(start: nil, count: 0), passes: 0, to: batch)
             end = message.properties.count == 0 && !message.traits.hasExpiry ? batch.count : -1
-            (flags, hops) = (LinkMessage.flags(of: message.traits), message.traits.hops)
+            (flags, hops, copies) = (LinkMessage.flags(of: message.traits), message.traits.hops, message.traits.copies)
             (receivedAt, id) = (message.traits.receivedAt, message.id)
             let topicEnd = batch.count - message.payload.count
             topic = topicEnd - message.topic.count..<topicEnd

@@ -113,6 +113,7 @@ final class CommandWriter {
             hasClient: message.traits.publisherID != 0,
             settings: context.settings)
         publish.epoch = flowEpoch
+        publish.copies = message.traits.copies
         publish.reportsQueued = reportsQueued
         guard let group else { return append(publish, on: message.topic, isShared: false) }
         (publish.choice, publish.turn) = choice(in: group, for: message)

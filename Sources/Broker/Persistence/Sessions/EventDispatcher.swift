@@ -114,11 +114,12 @@ final class EventDispatcher {
                     epoch: epoch, clientID: String(decoding: client, as: UTF8.self), reason: Self.reason(reason),
                     position: position,
                     note: note, wasSent: wasSent, message: message(note)))
-        case .unassigned(let name):
-            guard let message = StoredMessageCodec.decode(body)?.makeMessage() else { return }
+        case .unassigned(let name, let copies):
+            guard var stored = StoredMessageCodec.decode(body) else { return }
+            stored.traits.copies = copies
             let group = SharedFilter("$share/" + String(decoding: name, as: UTF8.self)).flatMap(
                 logs.node.router.sharedGroup)
-            groups.redispatch(message, to: group?.withoutStored)
+            groups.reroute(stored.makeMessage(), to: group?.withoutStored)
         case .discarded(let count, let reason): counters.countDropped(Self.reason(reason), Int(count))
         case .welcomed:
             holder.welcomed()

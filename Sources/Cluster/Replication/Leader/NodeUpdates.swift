@@ -178,9 +178,9 @@ final class NodeUpdates: SessionObserver {
         nodes[holder.run]?.add(.discarded(count: UInt32(clamping: count), reason: reason), for: holder.shard)
     }
 
-    func foundNoMember(_ publish: Publish, from run: UInt64) {
+    func foundNoSubscriber(_ publish: Publish, from run: UInt64) {
         nodes[run]?.add(body: publish.body, number: 0, for: 0)
-        nodes[run]?.add(.unassigned(group: publish.group), for: 0)
+        nodes[run]?.add(.unassigned(group: publish.group, publish.copies), for: 0)
     }
 
     func changed(filter: FilterKey, isPresent: Bool) {

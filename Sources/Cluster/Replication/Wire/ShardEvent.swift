@@ -19,8 +19,8 @@ package enum ShardEvent {
     case dropped(epoch: UInt64, client: Bytes, QueueNote)
     /// A message of an ended session. The holder reports it or passes it on, and acknowledges it.
     case drain(epoch: UInt64, client: Bytes, reason: UInt8, position: UInt64, QueueNote, wasSent: Bool)
-    /// A shared group has no persistent member any more.
-    case unassigned(group: Bytes)
+    /// The message has found no persistent session. `group` is empty unless it was for a shared group.
+    case unassigned(group: Bytes, Copies)
     /// - unfed: queued messages that the holder has not been fed. The other two are increments.
     case counts(epoch: UInt64, unfed: UInt32, enqueued: UInt32, dropped: UInt32)
     case discarded(count: UInt32, reason: UInt8)
@@ -90,7 +90,8 @@ package enum ShardEvent {
             buffer.append(littleEndian: position)
             buffer.append(littleEndian: note.rawValue)
             buffer.append(flag: wasSent)
-        case .unassigned(let group): begin(10, bytes: group)
+        case .unassigned(let group, .unknown): begin(10, bytes: group)
+        case .unassigned(let group, let copies): begin(copies == .one ? 21 : 22, bytes: group)
         case .counts(let epoch, let unfed, let enqueued, let dropped):
             begin(11, epoch)
             buffer.append(littleEndian: unfed)
@@ -147,7 +148,7 @@ package enum ShardEvent {
             self = .drain(
                 epoch: input.integer(), client: input.counted(), reason: input.byte(), position: input.integer(),
                 QueueNote(rawValue: input.integer()), wasSent: input.flag())
-        case 10: self = .unassigned(group: input.counted())
+        case 10: self = .unassigned(group: input.counted(), .unknown)
         case 11:
             self = .counts(
                 epoch: input.integer(), unfed: input.integer(), enqueued: input.integer(), dropped: input.integer())
@@ -163,6 +164,8 @@ package enum ShardEvent {
                 epoch: input.integer(), token: input.integer(), position: input.integer(),
                 QueueNote(rawValue: input.integer()))
         case 20: self = .unsentEnd(epoch: input.integer(), token: input.integer(), next: input.integer())
+        case 21: self = .unassigned(group: input.counted(), .one)
+        case 22: self = .unassigned(group: input.counted(), .several)
         default: return nil
         }
         if input.hasFailed { return nil }

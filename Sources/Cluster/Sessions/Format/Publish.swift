@@ -23,6 +23,8 @@ package struct Publish {
     package var upgradesQoS = false
     /// A rule listens to `message.queued`; see ``SessionState/firstUnreported``.
     package var reportsQueued = false
+    /// It affects only what the publishing node is told, so cores of version 0.5 may ignore it.
+    package var copies = Copies.unknown
     package var maxMessages = UInt32.max
     package var maxBytes = UInt64.max
     /// For a QoS 2 message of a persistent session, its epoch: a node that has lost the session publishes nothing, since
@@ -47,6 +49,7 @@ package struct Publish {
         static let upgrades: UInt8 = 8
         static let extras: UInt8 = 16
         static let reportsQueued: UInt8 = 32
+        static let copiesShift: UInt8 = 6
     }
 
     init(_ input: inout StoredReader) {
@@ -59,6 +62,7 @@ package struct Publish {
         let flags = input.byte()
         (qos, isRetained, upgradesQoS) = (flags & 3, flags & Flag.retained != 0, flags & Flag.upgrades != 0)
         reportsQueued = flags & Flag.reportsQueued != 0
+        copies = Copies(rawValue: flags >> Flag.copiesShift) ?? .unknown
         (maxMessages, maxBytes) = (input.integer(), input.integer())
         guard flags & Flag.extras != 0 else { return }
         (epoch, origin, turn) = (input.integer(), input.integer(), input.integer())
@@ -75,7 +79,7 @@ package struct Publish {
         append(topic)
         append(client)
         let hasExtras = epoch != 0 || origin != 0 || !group.isEmpty
-        var flags = qos & 3
+        var flags = qos & 3 | copies.rawValue << Flag.copiesShift
         if isRetained { flags |= Flag.retained }
         if upgradesQoS { flags |= Flag.upgrades }
         if reportsQueued { flags |= Flag.reportsQueued }

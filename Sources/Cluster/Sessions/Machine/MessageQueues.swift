@@ -18,9 +18,13 @@ final class MessageQueues {
         guard publish.epoch == 0 || state.session(publish.epoch, of: run) != nil else { return }
         guard publish.group.isEmpty else { return try publishToGroup(publish, from: run) }
         defer { matches.removeAll(keepingCapacity: true) }
-        state.subscriptions.match(publish, into: &matches)
+        let skippedPublisher = state.subscriptions.match(publish, into: &matches)
         matches.removeAll { publish.grantedQoS($0.qos) == 0 }
-        guard !matches.isEmpty else { return }
+        guard !matches.isEmpty else {
+            // The publisher's shard has already counted a drop for No Local.
+            if publish.copies == .one, !skippedPublisher { state.observer?.foundNoSubscriber(publish, from: run) }
+            return
+        }
         if publish.reportsQueued { for match in matches { try beginReporting(match.session) } }
         let mayCopy = matches.count(where: \.needsCopy) * publish.body.count <= Self.maxCopiedBytes
         try beginMessage(publish.body)
@@ -44,7 +48,7 @@ final class MessageQueues {
 
     private func publishToGroup(_ publish: Publish, from run: UInt64) throws(StorageError) {
         guard let (member, filter) = state.subscriptions.choose(publish, from: run) else {
-            state.observer?.foundNoMember(publish, from: run)
+            state.observer?.foundNoSubscriber(publish, from: run)
             return
         }
         if publish.reportsQueued { try beginReporting(member.session) }

@@ -21,8 +21,8 @@ package protocol SessionObserver: AnyObject {
     func dropping(_ session: SessionState, position: UInt64)
     /// An ended session's messages were deleted without being read.
     func discarded(_ count: Int, reason: UInt8, at holder: Holder)
-    /// The shared group has lost its last persistent member since the node chose it.
-    func foundNoMember(_ publish: Publish, from run: UInt64)
+    /// No persistent session is left for a shared group's message, or for the only copy of another message.
+    func foundNoSubscriber(_ publish: Publish, from run: UInt64)
     func changed(filter: FilterKey, isPresent: Bool)
     /// Follows the change of the filters, if there was one.
     func subscribed(to filter: FilterKey)

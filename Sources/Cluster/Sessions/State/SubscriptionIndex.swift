@@ -161,14 +161,16 @@ final class SubscriptionIndex {
 
     /// Appends the sessions that subscribe outside groups. Their order differs between cores, so no result may depend
     /// on it.
-    func match(_ publish: Publish, into matches: inout [Match]) {
+    /// - Returns: whether a subscription of the publisher was skipped because of No Local.
+    func match(_ publish: Publish, into matches: inout [Match]) -> Bool {
+        var skippedPublisher = false
         matchNumber += 1
         let (number, client) = (matchNumber, Bytes(rebasing: publish.body[publish.client]))
         topics.match(Bytes(rebasing: publish.body[publish.topic])) { element in
             let member = element.pointee
             let session = member.session
             // [MQTT-3.8.3-3]
-            if member.noLocal, session.client.elementsEqual(client) { return }
+            if member.noLocal, session.client.elementsEqual(client) { return skippedPublisher = true }
             guard publish.origin == 0 || publish.origin == session.origin else { return }
             guard session.match.number == number else {
                 session.match = (number, matches.count)
@@ -179,6 +181,7 @@ final class SubscriptionIndex {
             }
             matches[session.match.index].add(member)
         }
+        return skippedPublisher
     }
 
     /// Chooses among a group's persistent members.
