@@ -22,7 +22,8 @@ final class SharedGroupDispatcher {
     private var storedMembers: [[UInt8]: GroupMembers] = [:]
 
     init(
-        router: Router, routes: RouteResolver, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
+        router: Router, routes: RouteResolver, delivery: Delivery, drops: DropReporter, moves: MovingSessions,
+        outboxes: Outboxes,
         queues: (any MessageQueuing)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
         self.context = context

@@ -318,7 +318,8 @@ final class PublishPipeline {
             let shard = shards.trailingZeroBitCount
             shards &= shards &- 1
             if byReference {
-                outboxes.outbox(for: shard).append(publication.copy(of: message), epoch: route.epoch, copies: message.traits.copies)
+                outboxes.outbox(for: shard).append(
+                    publication.copy(of: message), epoch: route.epoch, copies: message.traits.copies)
             } else {
                 outboxes.outbox(for: shard).append(message, epoch: route.epoch)
             }

@@ -59,7 +59,9 @@ import Testing
         let resumed = EmbeddedClient(broker, shard: 2)
         var connect = ConnectPacket(version: .v5, clientID: "s", cleanStart: false, keepAlive: 0)
         connect.properties.sessionExpiryInterval = 60
-        publisher.sendInOneTick([.publish(PublishPacket(topic: "t", payload: [], qos: .atLeastOnce, packetIdentifier: 1))]) {
+        publisher.sendInOneTick([
+            .publish(PublishPacket(topic: "t", payload: [], qos: .atLeastOnce, packetIdentifier: 1))
+        ]) {
             resumed.sendInOneTick([.connect(connect)])
             broker.tick(1) {}
         }

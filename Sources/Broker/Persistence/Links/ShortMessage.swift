@@ -50,7 +50,8 @@ struct ShortMessage {
         /// The message's publisher is left out.
         @inline(__always)
         mutating func append(_ message: MessageView, to batch: OutputBuffer) {
-            guard batch.count == end, LinkMessage.flags(of: message.traits) == flags, message.traits.hops == hops, message.traits.copies == copies,
+            guard batch.count == end, LinkMessage.flags(of: message.traits) == flags, message.traits.hops == hops,
+                message.traits.copies == copies,
                 message.traits.receivedAt == receivedAt, message.id.high == id.high, message.properties.count == 0
             else { return appendInFull(message, to: batch) }
             let isSameTopic = compareBytes(Bytes(rebasing: batch.bytes[topic]), message.topic) == 0

@@ -21,6 +21,8 @@ final class MembershipServer: Sendable {
         var isChecked = false
         /// Its intent may be recorded, so a failure does not show that nothing was done.
         var hasBegun = false
+        /// The member's departure, as this request has last seen or recorded it.
+        var departure: Departure?
     }
 
     private let context: ClusterContext
@@ -99,10 +101,16 @@ final class MembershipServer: Sendable {
         }
         while true {
             let plan = reconciler.plan
-            switch RequestReview(pending.request, plan, replaceable: reconciler.replaceable) {
+            switch RequestReview(
+                pending.request, plan, replaceable: reconciler.replaceable, previous: pending.departure)
+            {
             case .propose(let command): try context.store.change(command)
-            case .record(let departure, let id): try reconciler.record(departure, id: id)
+            case .record(let departure, let id):
+                try reconciler.record(departure, id: id)
+                pending.departure = departure
             case .wait(let obstacle):
+                let state = plan.facts.state
+                pending.departure = state.members[pending.request.name].flatMap { state.departures[$0.id] }
                 pending.hasBegun = true
                 try checkDeadline(of: pending, obstacle)
                 return nil

@@ -11,12 +11,17 @@ package enum RequestReview: Sendable, Equatable {
     case done([String])
     case refuse(MetaFailure)
 
-    /// - Parameter replaceable: a replicant that has been down for so long that a new node may have its place.
-    package init(_ request: MembershipRequest, _ plan: MembershipPlan, replaceable: ClusterMember? = nil) {
+    /// - Parameters:
+    ///   - replaceable: a replicant that has been down for so long that a new node may have its place.
+    ///   - previous: the member's departure after the last review of this request.
+    package init(
+        _ request: MembershipRequest, _ plan: MembershipPlan, replaceable: ClusterMember? = nil,
+        previous: Departure? = nil
+    ) {
         self =
             switch request {
             case .join(let join): Self.review(join, plan, replaceable)
-            case .leave(let leave): Self.review(leave, plan)
+            case .leave(let leave): Self.review(leave, plan, previous)
             }
     }
 
@@ -82,7 +87,9 @@ package enum RequestReview: Sendable, Equatable {
 
     // MARK: Leaving
 
-    private static func review(_ leave: MembershipRequest.Leave, _ plan: MembershipPlan) -> RequestReview {
+    private static func review(_ leave: MembershipRequest.Leave, _ plan: MembershipPlan, _ previous: Departure?)
+        -> RequestReview
+    {
         let facts = plan.facts
         guard let member = facts.state.members[leave.name], leave.id == 0 || leave.id == member.id else {
             let isRemoved = facts.state.removed.contains {
@@ -102,6 +109,10 @@ package enum RequestReview: Sendable, Equatable {
         }
         if leave.isForced, departure != .forced { return .record(.forced, id: member.id) }
         guard departure == nil || departure == .draining else { return .wait(plan.progress(of: member).failure) }
+        // A request can outlive the process that sent it, and must not undo the withdrawal by the node's next run.
+        guard previous == nil || previous == departure else {
+            return .refuse(.refused(reason: "the leave of \(leave.name) was withdrawn", next: "repeat the command"))
+        }
         guard facts.sessions != .leaderless else { return .wait(.noSessionLeader) }
         return .record(.handedOver(sessionSequence: facts.sessions.sequence), id: member.id)
     }
