@@ -31,9 +31,7 @@ def wait_until_settled(nodes: list[Sluice], voters: int | None = None) -> None:
         return  # A node without a cluster has applied a change when it answers.
     barrier = Barrier(running)
     barrier.wait(lambda name: barrier.lacks_in_membership(name, voters))
-    # What a node applies in the first pass can cause more changes, as when a new member submits its rule files.
-    barrier.pass_marks(barrier.statuses)
-    barrier.pass_marks({name: node.ask("cluster status") for name, node in running.items()})
+    barrier.pass_marks()
 
 
 def positions(node: Sluice) -> dict | None:
@@ -54,6 +52,7 @@ class Barrier:
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
         self.statuses: dict[str, dict] = {}
+        self.positions: dict[str, dict | None] = {}
 
     def wait(self, check: Check) -> None:
         """Asks each node until it lacks nothing. A timeout names all that the remaining nodes lack."""
@@ -102,23 +101,36 @@ class Barrier:
         elif status["voters"] > 1 and (len(log["voters"]) != status["voters"] or voters - set(log["voters"])):
             yield f"the voters {sorted(voters)} in the session log: it has {log['voters']}"
 
-    def pass_marks(self, statuses: dict[str, dict]) -> None:
-        command = max(status["applied"] for status in statuses.values())
-        is_led = any(map(self.has_majority, statuses.values()))
-        marks = {name: positions(node) for name, node in self.nodes.items()}
-        self.wait(lambda name: self.lacks_in_changes(name, command, marks[name], is_led))
+    def pass_marks(self) -> None:
+        is_led = any(map(self.has_majority, self.statuses.values()))
+        self.positions = {name: positions(node) for name, node in self.nodes.items()}
+        self.pass_changes(max(status["applied"] for status in self.statuses.values()), is_led)
+        # What a node has applied can cause more changes, as when a new member submits its rule files.
+        status = wait_for(self.complete_status, what=f"a status with the answers of {sorted(self.nodes)}")
+        own = next(member for member in status["nodes"] if member["self"])
+        self.pass_changes(status["applied"] + own["lag"], is_led)
         if not is_led:
             return
-        # The confirmed batches have reached the leader's store and filters, so these marks include them.
-        filters = max((positions(node) or {}).get("filters", []) for node in self.nodes.values())
-        entries = max(self.session_log(name)["applied"] or 0 for name in self.nodes)
-        self.wait(lambda name: self.lacks_in_session_log(name, entries, filters))
+        # The batches from before the call were confirmed in the first pass, so these marks include them.
+        logs = {name: entry(status, name)["session_log"] for name in self.nodes}
+        entries = max(log["applied"] or 0 for log in logs.values())
+        filters = max((now or {}).get("filters", []) for now in self.positions.values())
+        self.wait(lambda name: self.lacks_in_session_log(name, logs, entries, filters))
+
+    def complete_status(self) -> dict | None:
+        status = next(iter(self.nodes.values())).ask("cluster status")
+        members = [entry(status, name) for name in self.nodes]
+        return status if all(each.get("lag") is not None and each["session_log"] for each in members) else None
+
+    def pass_changes(self, command: int, is_led: bool) -> None:
+        marks = dict(self.positions)
+        self.wait(lambda name: self.lacks_in_changes(name, command, marks[name], is_led))
 
     def lacks_in_changes(self, name: str, command: int, mark: dict | None, is_led: bool) -> Iterator[str]:
         if mark is None:
             yield from self.lacks_in_previous_release(name, command)
             return
-        now = positions(self.nodes[name])
+        now = self.positions[name] = positions(self.nodes[name])
         if now["in_effect"] < command:
             yield f"the settings and rules of command {command}: those of {now['in_effect']} are in effect"
         if is_led and now["confirmed_batch"] < mark["submitted_batch"]:
@@ -142,12 +154,12 @@ class Barrier:
         elif active < committed:
             yield f"the rules of generation {committed}: it runs {active}"
 
-    def lacks_in_session_log(self, name: str, entries: int, filters: list[int]) -> Iterator[str]:
-        log = self.session_log(name)
+    def lacks_in_session_log(self, name: str, logs: dict, entries: int, filters: list[int]) -> Iterator[str]:
+        """Judges the node's last answers, and asks again for those that fall short."""
+        log, now = logs[name], self.positions[name]
         if log["part"] == "copying" or log["applied"] is not None and log["applied"] < entries:
             yield f"entry {entries} of the session log: {log}"
-        if (now := positions(self.nodes[name])) and now["filters"] < filters:
+            logs[name] = self.nodes[name].ask("session-log status")[0]
+        if now and now["filters"] < filters:
             yield f"the persistent sessions' filters of term and version {filters}: it has {now['filters']}"
-
-    def session_log(self, name: str) -> dict:
-        return self.nodes[name].ask("session-log status")[0]
+            self.positions[name] = positions(self.nodes[name])
