@@ -50,22 +50,22 @@ struct SecretCommands: ParsableCommand {
 
         private func readValue() throws -> String {
             var bytes: [UInt8] = []
+            // The limit has room for the longest value as UTF-16, with its byte order mark and line end.
+            let limit = 2 * SecretTable.maxValueBytes + 8
             if isatty(0) == 1 {
                 bytes += getpass("Value of \(name): ").map { String(cString: $0) }?.utf8 ?? "".utf8
             } else {
-                // Enough for the longest value with its newline, and to recognize a longer one.
-                while bytes.count < SecretTable.maxValueBytes + 3, let byte = UInt8(exactly: getchar()) {
-                    bytes.append(byte)
-                }
+                while bytes.count < limit, let byte = UInt8(exactly: getchar()) { bytes.append(byte) }
+            }
+            // The node refuses a value that is too long, which may have been cut within a character.
+            guard bytes.count < limit else { return String(decoding: bytes, as: UTF8.self) }
+            do { bytes = try TextDecoding.utf8(bytes) } catch {
+                throw ControlError(
+                    .invalid, "the value \(error.cause)\nNext: save it as UTF-8, or encode a binary value as Base64")
             }
             if bytes.last == 0x0A { bytes.removeLast(bytes.suffix(2) == [0x0D, 0x0A] ? 2 : 1) }
             guard !bytes.isEmpty else { throw ControlError(.invalid, "there is no value on standard input") }
-            // The node refuses a value that is too long, which may have been cut within a character.
-            guard bytes.count <= SecretTable.maxValueBytes else { return String(decoding: bytes, as: UTF8.self) }
-            guard let value = String(validating: bytes, as: UTF8.self) else {
-                throw ControlError(.invalid, "the value is not UTF-8\nNext: encode a binary value as Base64")
-            }
-            return value
+            return String(decoding: bytes, as: UTF8.self)
         }
     }
 

@@ -52,6 +52,8 @@ def test_a_lone_node_waits_for_its_secrets_and_never_shows_them(sluice, faulty_r
     misplaced = set_secret(node, "TOKEN", "", OLD, code=2)
     assert "standard input" in misplaced and OLD not in misplaced
     assert "no value" in set_secret(node, "TOKEN", "\n", code=2)
+    assert "no value" in set_secret(node, "TOKEN", "\ufeff\r\n", code=2)
+    assert "UTF-16 without a byte order mark" in set_secret(node, "TOKEN", "a\0b\0", code=2)
     assert "longer than" in set_secret(node, "TOKEN", "密" * 9000, code=1)
     assert "secrets set URL" in set_secret(node, "TOKEN", OLD + "\n")
     assert "refused" in set_secret(node, "URL", f"no URL {OLD}")
