@@ -336,8 +336,8 @@ let testsAndBenchmarks = [
         "BrokerTests",
         [
             "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Consensus", "Control", "History", "JSONTree",
-            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "RuleEngine", "Storage", "TLS",
-            log,
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RuleEngine",
+            "Storage", "TLS", log,
         ]),
     tests("BuffersTests", ["Buffers"]),
     tests(

@@ -240,7 +240,7 @@ package final class BrokerNode: @unchecked Sendable {
         }
         core.queues.beginHandOver()
         core.queues.awaitHandOver(milliseconds: 3000)
-        if let sessionLog, sessionLog.client.state.contains(.replicated) {
+        if let sessionLog, sessionLog.client.state.isReplicated {
             sessionLog.client.flush(milliseconds: 2000)
             if case let voters = sessionLog.status().voters, voters.contains(name) {
                 core.queues.endQuorum(of: voters.count)
@@ -253,7 +253,7 @@ package final class BrokerNode: @unchecked Sendable {
     private func awaitPresenceEvents() {
         guard let client = sessionLog?.client else { return }
         _ = runtime.wait(until: runtime.now + 2000, every: 10) {
-            persistence.presence.isEmpty || client.state.contains(.unavailable)
+            persistence.presence.isEmpty || client.state.isUnavailable
         }
     }
 

@@ -171,12 +171,12 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     func dropDelayedMessages() { delayed.removeAll() }
     func stateChanged(to state: SessionLogState) {
-        retainedSync?.setServed(state.contains(.served))
+        retainedSync?.setServed(state.isServed)
         services.conditions.set([
-            .discovering: state.contains(.discovering), .joining: state.contains(.joining),
-            .cutOff: state.contains(.cutOff),
-            .catchingUp: state.contains(.catchingUp), .noQuorum: state.contains(.unavailable),
-            .noSpace: state.isSuperset(of: [.diskFull, .hasPeers]),
+            .discovering: state.entry == .discovering, .joining: state.entry == .joining,
+            .cutOff: state.mode == .cutOff,
+            .catchingUp: state.isCatchingUp, .noQuorum: state.isUnavailable,
+            .noSpace: state.isDiskFull && state.hasPeers,
         ])
         for mailbox in mailboxes { mailbox.wake() }
     }

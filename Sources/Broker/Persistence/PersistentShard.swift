@@ -22,7 +22,7 @@ final class PersistentShard: @unchecked Sendable {
     /// Nil with `durability: none`, and on all shards but the first.
     private var unroutedRouter: UnroutedRouter?
     /// As of the last tick: whether a leader served the node, and whether it had peers.
-    private var service: SessionLogState = []
+    private var service = (isServed: false, hasPeers: false)
 
     init(
         _ roles: PersistenceRoles, sharedBacklogs: SharedBacklogMover, rules: RuleStage, routes: RouteResolver,
@@ -62,9 +62,9 @@ final class PersistentShard: @unchecked Sendable {
         roles.gate.updateCongestion(state)
         logs.node.noteDropListeners(ruleEvents.wantsDeliveryDropped)
         logs.writer.reportsQueued = ruleEvents.wantsQueued
-        if unroutedRouter != nil, roles.gate.canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
+        if unroutedRouter != nil, roles.gate.canRouteUnrouted, !state.isBehind { unroutedRouter?.schedule() }
         roles.committer.arrangeWake(state)
-        if exchange(&service, with: state.service) != service, service.contains(.served) {
+        if exchange(&service, with: (state.isServed, state.hasPeers)) != service, service.isServed {
             scheduler.resume { [unowned self] in catchUp() }
         }
     }
@@ -85,7 +85,7 @@ final class PersistentShard: @unchecked Sendable {
         roles.relay.timerTick()
         sharedBacklogs.timerTick()
         dispatcher.largeMessages.sweep()
-        if logs.state.contains(.unavailable) { roles.committer.abandonQueuedBroadcasts() }
+        if logs.state.isUnavailable { roles.committer.abandonQueuedBroadcasts() }
         if let broadcasts = logs.writer.client.broadcasts { logs.writer.broadcasts.adopt(broadcasts) }
         logs.node.setMemoryLimit(logs.context.settings.totalQueueBytes)
     }

@@ -8,7 +8,7 @@ extension SessionService {
         let state = client.state
         let store = storeWatch.current
         reading.service =
-            state.contains(.cutOff) ? .cutOff : state.refusesWrites ? .refusing : client.isPrompt ? .prompt : .waiting
+            state.mode == .cutOff ? .cutOff : state.refusesWrites ? .refusing : client.isPrompt ? .prompt : .waiting
         reading.sessionStore = store.wal
         reading.sessionRaft = cluster?.raft
         reading.sessionFailure = store.failure

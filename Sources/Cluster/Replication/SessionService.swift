@@ -64,7 +64,7 @@ package final class SessionService: @unchecked Sendable {
     /// Opens the store, and starts the thread. Blocks.
     package func start() throws(StorageError) {
         // Before a client can ask whether the node is in its cluster.
-        if let cluster { clusterChanged(cluster.view, store: []) }
+        if let cluster { client.setCluster(cluster.view) }
         runner.open(try SessionLogLoop(self))
         if folder.hasThreads { try startThread() }
         guard let cluster else { return }
@@ -96,14 +96,14 @@ package final class SessionService: @unchecked Sendable {
     /// - Parameter milliseconds: how long to wait for a leader.
     package func awaitSessions(milliseconds: Int64) {
         // Otherwise a core would be ready until the loop's next tick finds its store behind the leader's.
-        defer { if client.state.contains(.replicated) { _ = ask { $0.publishMembership() } } }
+        defer { if client.state.isReplicated { _ = ask { $0.publishMembership() } } }
         var deadline = runtime.now + milliseconds
         while runtime.now < deadline, !hasFailed {
             let state = client.state
-            if state.contains(.served), !state.refusesWrites {
-                if !state.contains(.upgrading), client.hasAllGrants { return }
+            if state.acceptsWrites {
+                if !state.isUpgrading, client.hasAllGrants { return }
                 deadline = max(deadline, runtime.now + 2000)
-            } else if state.contains(.diskFull), client.hasAllGrants {
+            } else if state.isDiskFull, client.hasAllGrants {
                 return
             }
             runtime.sleep(milliseconds: 1)
@@ -165,16 +165,6 @@ package final class SessionService: @unchecked Sendable {
     }
 
     // MARK: For the loop
-
-    /// - Parameter store: the flags of this core's store.
-    func clusterChanged(_ view: ClusterView, store: SessionLogState) {
-        var membership = store
-        if view.isDiscovering { membership.insert(.discovering) }
-        if view.isJoining { membership.insert(.joining) }
-        if view.memberCount > 1 { membership.insert(.hasPeers) }
-        if view.cores.count > 1 { membership.insert(.replicated) }
-        client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)
-    }
 
     /// The loop asks again for as long as it is needed.
     func proposeFounder(_ founder: UInt64, replacing expected: UInt64) {

@@ -243,7 +243,7 @@ final class NodeLinks: @unchecked Sendable {
     private func noteRetainedSync(now: Int64) {
         retainedSync.timerTick()
         guard let client = node.service?.client else { return services.retained.noteSynced(at: wall) }
-        guard client.state.contains(.served), retainedSync.isComplete else { return }
+        guard client.state.isServed, retainedSync.isComplete else { return }
         let others = client.memberCount - 1
         if retainedSync.syncedPeers >= others { services.retained.noteSynced(at: wall) }
         guard syncRecord.map({ $0.hasPeers != (others > 0) || now >= $0.dueAt }) ?? true else { return }
@@ -253,7 +253,7 @@ final class NodeLinks: @unchecked Sendable {
 
     /// Call it before the node stops, which may be before the first timer tick since it joined. Any thread.
     func recordLastRetainedSync() {
-        guard let client = node.service?.client, client.state.contains(.served), client.memberCount > 1,
+        guard let client = node.service?.client, client.state.isServed, client.memberCount > 1,
             retainedSync.isComplete
         else { return }
         node.recordRetainedSync(at: wall)

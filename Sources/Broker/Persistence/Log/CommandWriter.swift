@@ -105,7 +105,7 @@ final class CommandWriter {
 
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect {
         guard Self.fits(message), group == nil || mayCopy(message) else { return refuse(isTemporary: false) }
-        guard !client.state.contains(.overfull) else { return refuse(isTemporary: true) }
+        guard !client.state.isOverfull else { return refuse(isTemporary: true) }
         scratch.removeAll()
         StoredMessageCodec.append(message, to: scratch)
         var publish = Publish(

@@ -6,9 +6,9 @@ import Synchronization
 final class SessionLogAlarms: Sendable {
     private struct Condition {
         let alarm: AlarmType<String>
-        let flag: SessionLogState
-        /// Milliseconds for which the flag must be set.
+        /// Milliseconds for which the condition must hold.
         let delay: Int64
+        let holds: @Sendable (SessionLogState) -> Bool
         var since: Int64?
         var isActive = false
     }
@@ -16,9 +16,9 @@ final class SessionLogAlarms: Sendable {
     private let alarms: AlarmTable
     private let node: String
     private let conditions = Mutex([
-        Condition(alarm: Alarms.cluster.sessionsUnavailable, flag: .unavailable, delay: 0),
+        Condition(alarm: Alarms.cluster.sessionsUnavailable, delay: 0) { $0.isUnavailable },
         // Every cluster begins this way, until its second core has copied the store.
-        Condition(alarm: Alarms.cluster.sessionsNotReplicated, flag: .singleCopy, delay: 10_000),
+        Condition(alarm: Alarms.cluster.sessionsNotReplicated, delay: 10_000) { $0.cores == .oneVoter },
     ])
 
     init(_ alarms: AlarmTable, node: String) { (self.alarms, self.node) = (alarms, node) }
@@ -29,7 +29,7 @@ final class SessionLogAlarms: Sendable {
             conditions.indices.compactMap { index -> Condition? in
                 var condition = conditions[index]
                 defer { conditions[index] = condition }
-                condition.since = state.contains(condition.flag) ? condition.since ?? now : nil
+                condition.since = condition.holds(state) ? condition.since ?? now : nil
                 let isDue = condition.since.map { now - $0 >= condition.delay } ?? false
                 return exchange(&condition.isActive, with: isDue) == isDue ? nil : condition
             }

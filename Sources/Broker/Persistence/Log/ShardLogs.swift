@@ -22,11 +22,12 @@ final class ShardLogs: MessageQueuing {
 
     /// A node without peers does not wait for the log to announce its own full disk.
     var state: SessionLogState {
-        let state = writer.client.state
-        return node.isDiskFull && !state.contains(.hasPeers) ? state.union(.diskFull) : state
+        var state = writer.client.state
+        if node.isDiskFull, !state.hasPeers { state.isDiskFull = true }
+        return state
     }
 
-    var hasPeers: Bool { state.contains(.hasPeers) }
+    var hasPeers: Bool { writer.client.state.hasPeers }
 
     /// See ``DelayedRecording/requiredEpoch``.
     var requiredEpoch: UInt64 { hasPeers ? writer.flowEpoch : 0 }

@@ -13,7 +13,7 @@ final class StorageGate: StorageStatus {
 
     var isWritable: Bool {
         let state = logs.state
-        return acceptsClients && state.contains(.served) && !state.refusesWrites && !state.contains(.overfull)
+        return acceptsClients && state.acceptsWrites && !state.isOverfull
             && logs.local?.refuses != true && !logs.writer.broadcasts.queue.isFull && !rules.sets.delaysRows
     }
 
@@ -24,39 +24,39 @@ final class StorageGate: StorageStatus {
         if logs.local?.refuses == true, isRetained && hasPayload || route.rules?.isStored == true { return true }
         if route.rules?.refusesMessages == true { return true }
         guard state.refusesWrites else { return false }
-        if state.contains(.unverifiable) {
+        if state.mode == .leaderless {
             // A refusal lets the publisher try another node, but it would also stop the rules and live subscribers.
             let matchesNothing = route.rules == nil && !route.hasSubscribers
             if matchesNothing || logs.local?.refuses == true || logs.node.unrouted?.isFull == true { return true }
         }
-        let replicatesRetained = isRetained && state.contains(.hasPeers) && (hasPayload || state.contains(.unavailable))
-        return beginsFlow || replicatesRetained || state.contains(.lacksFilters)
+        let replicatesRetained = isRetained && state.hasPeers && (hasPayload || state.isUnavailable)
+        return beginsFlow || replicatesRetained || state.lacksFilters
             || route.isStored(qos: qos, logs.context.settings)
     }
 
     func updateCongestion(_ state: SessionLogState) {
         let congestion = logs.context.congestion
         congestion.isLogBehind =
-            logs.local?.store.log.isBehind == true || state.contains(.unverified) || rules.sets.delaysRows
+            logs.local?.store.log.isBehind == true || state.isUnverified || rules.sets.delaysRows
             || state.delaysWrites
             || canRouteUnrouted && logs.node.unrouted?.isUnreadable.load(ordering: .relaxed) == false
         congestion.largeMessages.update(
             lastBatch: logs.writer.lastBatch, confirmedBatch: logs.holds.confirmedBatch,
-            isActive: state.contains(.hasPeers) && !state.refusesWrites, now: logs.context.now)
+            isActive: state.hasPeers && !state.refusesWrites, now: logs.context.now)
         congestion.isBroadcastBehind = logs.writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isBroadcastQueueLong = logs.writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = logs.local?.refuses == true || state.refusesWrites
         congestion.mayRefuseMessages =
             congestion.isStorageRefusing || rules.sets.refusesRows
             || rules.pending.stateInputs.mayRefuse
-        congestion.lacksFilters = state.contains(.lacksFilters)
-        congestion.routesLater = state.contains(.unverifiable)
+        congestion.lacksFilters = state.lacksFilters
+        congestion.routesLater = state.mode == .leaderless
     }
 
     /// The node has unrouted messages, and all filters. Publishers of stored messages wait, so that they do not overtake these.
     var canRouteUnrouted: Bool {
         guard logs.node.unrouted?.isEmpty == false, logs.local?.hasFailed == false else { return false }
         let state = logs.state
-        return state.contains(.served) && !state.contains(.lacksFilters) && !state.refusesWrites
+        return state.acceptsWrites && !state.lacksFilters
     }
 }

@@ -26,7 +26,7 @@ final class TickCommitter: OutputHolder, CommitOrdering {
     func releaseOutput() {
         holds.release(
             acknowledgeable: logs.local?.store.acknowledgeable ?? 0, hasWALFailed: logs.local?.hasFailed ?? false,
-            isLogLost: logs.state.contains(.unavailable))
+            isLogLost: logs.state.isUnavailable)
     }
 
     var hasUncommittedWrites: Bool { writer.isDirty || logs.local?.isDirty == true || !completions.isEmpty }
@@ -76,7 +76,7 @@ final class TickCommitter: OutputHolder, CommitOrdering {
             }
         }
         if holds.isReleasable(
-            acknowledgeable: logs.local?.store.acknowledgeable ?? 0, isLost: state.contains(.unavailable))
+            acknowledgeable: logs.local?.store.acknowledgeable ?? 0, isLost: state.isUnavailable)
         {
             scheduler.wake()
         }

@@ -38,8 +38,8 @@ final class PresenceOrder: PresenceOrdering {
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
     private var canRaise: Bool {
         let state = logs.state
-        guard hasStarted, state.contains(.hasPeers) else { return hasStarted }
-        return state.intersection([.served, .unavailable]) == .served && !logs.context.hasJustResumed
+        guard hasStarted, state.hasPeers else { return hasStarted }
+        return state.mode == .served && !logs.context.hasJustResumed
             && !rules.events.isMovingPresenceRows
     }
 

@@ -32,7 +32,7 @@ final class RetainedRecorder: RetainedRecording {
 
     func replicate(retained message: MessageView?, topic: Bytes, _ stamp: RetainedStamp) -> StorageEffect {
         guard logs.hasPeers else { return [] }
-        guard !logs.state.contains(.overfull) else { return writer.refuse(isTemporary: true) }
+        guard !logs.state.isOverfull else { return writer.refuse(isTemporary: true) }
         let encode = { [wall = logs.context.wall] (buffer: OutputBuffer) in
             RetainedBatch.begin(buffer, wall: wall)
             if let message {

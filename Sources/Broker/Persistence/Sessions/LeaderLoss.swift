@@ -25,13 +25,13 @@ final class LeaderLoss {
 
     func timerTick(_ state: SessionLogState, isUnfit: Bool) {
         unfitTicks = isUnfit ? unfitTicks + 1 : 0
-        if state.contains(.cutOff) || unfitTicks > Self.fenceTicks {
+        if state.mode == .cutOff || unfitTicks > Self.fenceTicks {
             for connection in connections.all where connection.state == .connected {
                 connection.close(reason: Self.reason, code: .useAnotherServer)
             }
         }
-        if state.contains(.served) { return restartExpiry() }
-        if disconnected == nil, state.isSuperset(of: [.unavailable, .hasPeers]) { disconnectSubscribers() }
+        if state.isServed { return restartExpiry() }
+        if disconnected == nil, state.isUnavailable, state.hasPeers { disconnectSubscribers() }
     }
 
     private func disconnectSubscribers() {

@@ -57,7 +57,7 @@ final class QueueDrain {
         while let item = items.first {
             // Like a publisher, this waits for a sink that is full. A full disk needs the room more.
             let demand = PublishAdmission.Demand(rules: events.sets[.deliveryDropped])
-            if admission.obstacle(to: demand) != nil, !logs.writer.client.state.contains(.diskFull) {
+            if admission.obstacle(to: demand) != nil, !logs.writer.client.state.isDiskFull {
                 return scheduler.postpone { [unowned self] in run() }
             }
             items.removeFirst()

@@ -193,7 +193,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
 
     /// Tells the log of the clients that were accepted while it was unavailable, or while the node had no peers.
     func registerSessions() {
-        guard hasUnregistered, writer.client.state.isSuperset(of: [.served, .hasPeers]) else { return }
+        guard hasUnregistered, logs.state.isServed, logs.hasPeers else { return }
         let unregistered = table.settled.filter { $0.registration == nil && $0.connection != nil }
         hasUnregistered = !unregistered.isEmpty
         for session in unregistered {

@@ -53,18 +53,18 @@ final class SessionRequests: SessionGranting {
     }
 
     func refusal(of packet: ConnectPacket) -> ReasonCode? {
-        logs.state.contains(.unavailable) && !isClean(packet) ? .serverUnavailable : nil
+        logs.state.isUnavailable && !isClean(packet) ? .serverUnavailable : nil
     }
 
     /// A node without peers needs the log only for a clean session's will, which its next run publishes after a crash.
     func mayCreateSession(for packet: ConnectPacket) -> Bool {
         let state = logs.state
-        let isRecorded = state.contains(.served) && (state.contains(.hasPeers) || packet.will != nil)
-        return isClean(packet) && (!isRecorded || !state.isDisjoint(with: [.unavailable, .upgrading, .diskFull]))
+        let isRecorded = state.isServed && (state.hasPeers || packet.will != nil)
+        return isClean(packet) && (!isRecorded || state.refusesWrites || state.isUpgrading)
     }
 
     func requestSession(for client: any SessionClient, _ packet: ConnectPacket) -> ReasonCode? {
-        guard !logs.state.contains(.diskFull) || logs.hasPeers || context.settings.expiryInterval(of: packet) == 0
+        guard !logs.state.isDiskFull || logs.hasPeers || context.settings.expiryInterval(of: packet) == 0
         else {
             context.counters.storageRefused.add(1)
             return .quotaExceeded
@@ -183,7 +183,7 @@ final class SessionRequests: SessionGranting {
                 request.nextAttempt == nil || registry.find(key.text) == nil
             else { return resume(key.text) }
             let timeout = isClean(packet) ? Self.cleanTimeout : context.timeouts.commit
-            if waited >= timeout || state.contains(.unavailable) || isClean(packet) && !state.contains(.served) {
+            if waited >= timeout || state.isUnavailable || isClean(packet) && !state.isServed {
                 return giveUp(request, key)
             }
             if let next = request.nextAttempt, context.now >= next {
@@ -193,7 +193,7 @@ final class SessionRequests: SessionGranting {
             return resume(key.text)
         }
         // Without a leader the command could be applied long after the client has gone elsewhere.
-        guard state.contains(.served), !state.contains(.upgrading), let next = request.nextAttempt, context.now >= next
+        guard state.isServed, !state.isUpgrading, let next = request.nextAttempt, context.now >= next
         else { return }
         request.nextAttempt = nil
         writer.append(.attach(request.attach))

@@ -91,7 +91,7 @@ final class SharedBacklogMover: SharedBacklogMoving {
         guard let pass = pass(epoch: epoch, token: token) else { return }
         // The log might take the removal and refuse the message. The timer asks again.
         let state = logs.writer.client.state
-        guard !state.refusesWrites, !state.contains(.behind) else { return pass.request = nil }
+        guard !state.refusesWrites, !state.isBehind else { return pass.request = nil }
         pass.position = position + 1
         // QoS 1 moves even if it counts as sent, as all that was fed to a lost node does. The client may have a QoS 2
         // message that was sent. [MQTT-4.8.2-5]

@@ -3,7 +3,7 @@ import Replication
 /// Tasks that wait until the shard knows whether it still holds their sessions. A node that has hung or was cut off may have
 /// lost them, and their new holders have published the wills. Confined to its shard. [ADR-0013]
 ///
-/// The wait ends with ``SessionLogState/unverified``. No session is granted meanwhile, which bounds the number of tasks.
+/// The wait ends with ``SessionLogState/mayBeFenced``. No session is granted meanwhile, which bounds the number of tasks.
 final class UnverifiedTasks {
     private let client: SessionLogClient
     /// By the session's epoch.
@@ -11,7 +11,7 @@ final class UnverifiedTasks {
 
     init(client: SessionLogClient) { self.client = client }
 
-    var isUnverified: Bool { !client.state.isDisjoint(with: [.unverified, .cutOff]) }
+    var isUnverified: Bool { client.state.mayBeFenced }
 
     func contains(epoch: UInt64) -> Bool { tasks[epoch] != nil }
     func add(epoch: UInt64, _ task: @escaping () -> Void) { tasks[epoch, default: []].append(task) }

@@ -1,6 +1,16 @@
 /// Finds out whether a leader serves other nodes, while none serves this one. Without a leader no filter can be added, so
 /// during an election a node may go on routing by those that it has. Pure; times are monotonic milliseconds.
 struct LeaderProbe {
+    enum Finding {
+        /// Since the node lost its leader, too few voters can have had one for a majority, so it still has all filters.
+        case noLeader
+        case unknown
+        /// Another node says that a leader serves it.
+        case newLeader
+        /// Other nodes have said so for longer than an election takes.
+        case lastingLeader
+    }
+
     private static let interval: Int64 = 100
     /// For how long the other nodes may take to answer.
     private static let answerTimeout: Int64 = 1000
@@ -35,20 +45,13 @@ struct LeaderProbe {
         servedSince = served.isEmpty ? nil : servedSince ?? now
     }
 
-    /// Whether the node still has all filters: since it lost its leader, too few voters can have had one for a majority.
     /// - Parameter voters: of the last leader; nil for one without a link. Empty if they are unknown.
-    mutating func verifyFilters(voters: [Endpoint?], now: Int64) -> Bool {
+    mutating func finding(voters: [Endpoint?], now: Int64) -> Finding {
         let withoutLeader = voters.count { $0 == .local || $0.flatMap { unserved[$0] } != nil }
         let excludesLeader = !voters.isEmpty && 2 * withoutLeader >= voters.count
-        if !excludesLeader && now - startedAt >= Self.answerTimeout || isCutOff(now: now) {
-            mayHaveMissedFilters = true
-        }
-        return excludesLeader && !hasSeenLeader && !mayHaveMissedFilters
+        let isLasting = servedSince.map { now - $0 >= Self.confirmation } ?? false
+        if !excludesLeader && now - startedAt >= Self.answerTimeout || isLasting { mayHaveMissedFilters = true }
+        guard servedSince == nil else { return isLasting ? .lastingLeader : .newLeader }
+        return excludesLeader && !mayHaveMissedFilters ? .noLeader : .unknown
     }
-
-    /// Whether another node says that a leader serves it.
-    var hasSeenLeader: Bool { servedSince != nil }
-
-    /// Whether that has lasted longer than an election.
-    func isCutOff(now: Int64) -> Bool { servedSince.map { now - $0 >= Self.confirmation } ?? false }
 }

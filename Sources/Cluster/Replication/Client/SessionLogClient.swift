@@ -1,4 +1,5 @@
 package import Buffers
+import Membership
 import Mesh
 import RowQueue
 package import Sessions
@@ -38,7 +39,7 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Monotonic milliseconds at which ``sendDueBatch(at:)`` is called next.
     private var timer: Int64?
     private let lock = Monitor()
-    private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
+    private let stateBits = Atomic(SessionLogState().bits)
     private var registration: Registration
     private var isRegistered = false
     private var isGranted = false
@@ -52,8 +53,8 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Nil until the node knows its cluster, and for a node without one.
     private var clusterID: UInt64?
     private var members = 1
-    /// The flags that the log's thread decides.
-    private var membership: SessionLogState = []
+    /// It has the fields of the state that the log's thread decides.
+    private var membership = SessionLogState()
     /// Set while the node has peers and is not served.
     private var probe: LeaderProbe?
     /// Of the leader that served the node last. Empty if the node has not watched the cluster since.
@@ -76,7 +77,7 @@ package final class SessionLogClient: @unchecked Sendable {
     }
 
     /// One atomic load.
-    package var state: SessionLogState { SessionLogState(rawValue: flags.load(ordering: .acquiring)) }
+    package var state: SessionLogState { unsafeBitCast(stateBits.load(ordering: .acquiring), to: SessionLogState.self) }
     package var refusesWrites: Bool { state.refusesWrites }
 
     /// Rises each time the node is fenced.
@@ -100,7 +101,7 @@ package final class SessionLogClient: @unchecked Sendable {
     var applied: UInt64? { lock.withLock { report.applied } }
 
     /// Whether a leader serves the node, and has left none of its batches waiting for long.
-    var isPrompt: Bool { lock.withLock { state.contains(.served) && runtime.now - progressAt < Self.leaderTimeout } }
+    var isPrompt: Bool { lock.withLock { state.isServed && runtime.now - progressAt < Self.leaderTimeout } }
 
     /// The id of the node's cluster; 0 without one.
     package var cluster: UInt64 { lock.withLock { clusterID ?? 0 } }
@@ -130,7 +131,7 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Copies the commands, and appends them to the log. Without a completion they are not urgent.
     package func submit(_ commands: OutputBuffer, completion: Completion?) {
         let isWaiting = lock.withLock {
-            let isWaiting = !state.contains(.unavailable)
+            let isWaiting = !state.isUnavailable
             let urgency: Urgency = completion == nil ? .background : .immediate
             _ = append(commands, urgency, walSequence: 0, shard: nil, completion: isWaiting ? completion : nil)
             return isWaiting
@@ -142,10 +143,10 @@ package final class SessionLogClient: @unchecked Sendable {
         _ commands: OutputBuffer, _ urgency: Urgency, walSequence: UInt64, shard: Int?, completion: Completion?
     ) -> UInt64 {
         let now = runtime.now
-        if stream.isEmpty, state.contains(.served) { progressAt = now }
+        if stream.isEmpty, state.isServed { progressAt = now }
         // A lone node's commit costs less than the wake-up that a delay needs.
         let number = stream.append(
-            commands.bytes, urgency: state.contains(.hasPeers) ? urgency : .immediate, walSequence: walSequence,
+            commands.bytes, urgency: state.hasPeers ? urgency : .immediate, walSequence: walSequence,
             shard: shard, completion: completion, now: now)
         if let deadline = stream.deadline, deadline < timer ?? .max { setTimer(deadline) }
         sendBatches()
@@ -224,17 +225,22 @@ package final class SessionLogClient: @unchecked Sendable {
 
     // MARK: What the node knows of itself
 
-    func setCluster(id: UInt64, memberCount: Int, _ membership: SessionLogState) {
+    /// - Parameter awaitsTakeover: the last peer has been removed, and still counts until its sessions have arrived.
+    func setCluster(_ view: ClusterView, isCatchingUp: Bool = false, awaitsTakeover: Bool = false) {
         change { _ in
+            let id = view.clusterID
             if let clusterID, id != clusterID {
                 leader = nil
                 // They are those of another cluster's sessions.
                 filters.invalidate()
-                delegate.clusterChanged(hasLeft: clusterID != 0 && !membership.contains(.joining))
+                delegate.clusterChanged(hasLeft: clusterID != 0 && !view.isJoining)
             }
             clusterID = id
-            members = memberCount
-            self.membership = membership
+            members = view.memberCount
+            membership.entry = view.isDiscovering ? .discovering : view.isJoining ? .joining : .complete
+            membership.cores = view.cores.count > 1 ? .several : .one
+            membership.hasPeers = members > 1 || awaitsTakeover
+            membership.isCatchingUp = isCatchingUp
             rows.update(state.rowConditions, clusterID: id)
         }
     }
@@ -371,11 +377,11 @@ package final class SessionLogClient: @unchecked Sendable {
             let (now, before, reported) = (runtime.now, state, report)
             // The process was frozen. The leader may have fenced it, and what it has sent meanwhile is stale.
             if case let pause = now - exchange(&checkedAt, with: now), pause > Self.leaderTimeout,
-                before.contains(.hasPeers)
+                before.hasPeers
             {
                 leader = nil
                 lastVoters = []
-                if !before.contains(.unavailable) { progressAt = min(now, progressAt + pause) }
+                if !before.isUnavailable { progressAt = min(now, progressAt + pause) }
             }
             report.lacksRetained = delegate.lacksRetained
             report.isMemoryFull = delegate.isMemoryFull
@@ -387,9 +393,9 @@ package final class SessionLogClient: @unchecked Sendable {
             probePeers(now: now)
             publishState(now: now)
             // The leader has fenced this node, and cannot tell it.
-            if state.contains(.cutOff), isRegistered { restart() }
-            let wasUnavailable = before.contains(.unavailable)
-            if !wasUnavailable, state.contains(.unavailable) { done += stream.takeCompletions().map { ($0, false) } }
+            if state.mode == .cutOff, isRegistered { restart() }
+            let wasUnavailable = before.isUnavailable
+            if !wasUnavailable, state.isUnavailable { done += stream.takeCompletions().map { ($0, false) } }
         }
         for (completion, isCommitted) in done { completion(isCommitted) }
     }
@@ -402,46 +408,34 @@ package final class SessionLogClient: @unchecked Sendable {
 
     private func probePeers(now: Int64) {
         if let leader, leader.isServing { lastVoters = leader.announcement.voters }
-        guard membership.contains(.hasPeers), !isServed(now: now) else { return probe = nil }
+        guard membership.hasPeers, !isServed(now: now) else { return probe = nil }
         probe = probe ?? LeaderProbe(now: now)
         guard probe?.isDue(now: now) == true else { return }
         for peer in peers { postbox.send(MessageKind.probe.message { _ in }, to: peer) }
     }
 
-    /// What the node knows of its filters while no leader serves it.
-    private func probedState(isUnavailable: Bool, now: Int64) -> SessionLogState {
-        guard let probe else { return [] }
-        guard !isUnavailable else {
-            return probe.isCutOff(now: now) ? .cutOff : probe.hasSeenLeader ? .unverified : .unverifiable
-        }
-        let peers = postbox.peers
-        let voters = lastVoters.map { name -> Endpoint? in
-            name == registration.name ? .local : peers.first { $0.name.text == name }.map { .peer(slot: $0.slot) }
-        }
-        return self.probe?.verifyFilters(voters: voters, now: now) == true ? [] : .unverified
+    private func updateMode(now: Int64) -> SessionLogMode {
+        let isServed = isServed(now: now)
+        if isServed, stream.isEmpty { progressAt = now }
+        let peers = probe == nil ? [] : postbox.peers
+        let finding = probe?.finding(
+            voters: lastVoters.map { [own = registration.name] name in
+                name == own ? .local : peers.first { $0.name.text == name }.map { .peer(slot: $0.slot) }
+            }, now: now)
+        return SessionLogMode(isServed: isServed, isOverdue: now - progressAt > timeouts.sessionLog, peers: finding)
     }
 
-    /// - Parameter now: nil keeps what depends on the time.
+    /// - Parameter now: nil keeps the mode, which depends on the time.
     private func publishState(now: Int64?) {
-        var next = membership.union(state.intersection([.served, .unavailable, .unverified, .unverifiable, .cutOff]))
-        if let now {
-            next = membership
-            if isServed(now: now) { next.insert(.served) }
-            if next.contains(.served), stream.isEmpty { progressAt = now }
-            if now - progressAt > timeouts.sessionLog { next.insert(.unavailable) }
-            next.formUnion(probedState(isUnavailable: next.contains(.unavailable), now: now))
-        }
-        if leader?.announcement.isDiskFull == true { next.insert(.diskFull) }
-        if report.isUpgrading || leader?.announcement.isUpgrading == true {
-            next.formUnion([.upgrading, .lacksFilters])
-        }
-        if let leader, leader.announcement.voters.count < 2, membership.contains(.replicated) {
-            next.insert(.singleCopy)
-        }
-        if filters.digest == nil || !next.isDisjoint(with: [.unverified, .cutOff]) { next.insert(.lacksFilters) }
-        if stream.bytes > Self.highWaterMark { next.insert(.behind) }
-        if stream.bytes > 4 * Self.highWaterMark { next.insert(.overfull) }
-        if flags.exchange(next.rawValue, ordering: .acquiringAndReleasing) != next.rawValue {
+        var next = membership
+        next.mode = now.map(updateMode) ?? state.mode
+        assert(state.mode.mayBecome(next.mode), "The mode \(state.mode) cannot become \(next.mode).")
+        next.isDiskFull = leader?.announcement.isDiskFull == true
+        let isImporting = report.isUpgrading || leader?.announcement.isUpgrading == true
+        next.filters = isImporting ? .importing : filters.digest == nil ? .missing : .received
+        if next.cores == .several, let leader, leader.announcement.voters.count < 2 { next.cores = .oneVoter }
+        next.backlog = stream.bytes > 4 * Self.highWaterMark ? .overfull : stream.bytes > Self.highWaterMark ? .long : .short
+        if stateBits.exchange(next.bits, ordering: .acquiringAndReleasing) != next.bits {
             rows.update(next.rowConditions, clusterID: clusterID ?? 0)
             delegate.stateChanged(to: next)
         }

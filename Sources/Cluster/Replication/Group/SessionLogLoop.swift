@@ -166,8 +166,8 @@ final class SessionLogLoop {
     /// Tells the node's client about the cluster, and whether this core's store has caught up.
     func publishMembership() {
         guard let view else { return }
-        let store = measureLag(view, now: runtime.now)
-        service.clusterChanged(view, store: awaitsTakeover(view) ? store.union(.hasPeers) : store)
+        service.client.setCluster(
+            view, isCatchingUp: isCatchingUp(view, now: runtime.now), awaitsTakeover: awaitsTakeover(view))
     }
 
     /// Whether the last peer has been removed, and its sessions have yet to arrive. Until then the node does not serve alone,
@@ -182,13 +182,12 @@ final class SessionLogLoop {
         return false
     }
 
-    private func measureLag(_ view: ClusterView, now: Int64) -> SessionLogState {
-        guard view.role == .core, view.cores.count > 1 else { return [] }
+    private func isCatchingUp(_ view: ClusterView, now: Int64) -> Bool {
+        guard view.role == .core, view.cores.count > 1 else { return false }
         let announcement = service.client.served?.announcement
         let applied = replica.flatMap { $0.isCurrent ? $0.machine.position.sequence : nil }
-        let state = lag.update(applied: applied, announced: announcement?.sequence, now: now)
-        let shouldVote = service.cluster?.awaitsVote == true
-        return shouldVote && announcement != nil ? state.union(.catchingUp) : state
+        let isBehind = lag.update(applied: applied, announced: announcement?.sequence, now: now)
+        return isBehind || service.cluster?.awaitsVote == true && announcement != nil
     }
 
     private func take(_ wanted: SessionRole, now: Int64) {

@@ -12,12 +12,12 @@ struct LagMeter {
     /// - Parameters:
     ///   - applied: nil while the store is being copied.
     ///   - announced: nil without a leader, which leaves nothing to catch up with.
-    /// - Returns: ``SessionLogState/catchingUp``, if it holds.
-    mutating func update(applied: UInt64?, announced: UInt64?, now: Int64) -> SessionLogState {
+    /// - Returns: whether the store is still catching up.
+    mutating func update(applied: UInt64?, announced: UInt64?, now: Int64) -> Bool {
         progress.update(position: applied, target: announced, now: now)
-        guard announced != nil else { return [] }
+        guard announced != nil else { return false }
         if applied == nil { hasCaughtUp = false }
         if progress.lastDelay ?? .max < Self.tolerance { hasCaughtUp = true }
-        return hasCaughtUp ? [] : .catchingUp
+        return !hasCaughtUp
     }
 }
