@@ -12,7 +12,8 @@ import Testing
         }
         #expect(Set(modes(isServed: true, isOverdue: false)) == [.served])
         #expect(Set(modes(isServed: true, isOverdue: true)) == [.stalled])
-        #expect(modes(isServed: false, isOverdue: false) == [.waiting, .waiting, .unverified, .unverified, .unverified])
+        #expect(
+            modes(isServed: false, isOverdue: false) == [.waiting, .waiting, .unverified, .unverified, .unverified])
         #expect(modes(isServed: false, isOverdue: true) == [.down, .leaderless, .leaderless, .bypassed, .cutOff])
     }
 

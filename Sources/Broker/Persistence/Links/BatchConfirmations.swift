@@ -23,6 +23,7 @@ struct BatchConfirmations {
 
     /// - Parameter number: of the batch on its lane.
     mutating func add(_ number: UInt64, to slot: Int, now: Int64) {
+        assert(late & ~lagging == 0, "A node is late only while it lacks a batch.")
         if late & 1 << UInt64(slot) == 0 { awaited.append((round, slot, number, now)) } else { skip(number, to: slot) }
     }
 

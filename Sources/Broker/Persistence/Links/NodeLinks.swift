@@ -152,6 +152,7 @@ final class NodeLinks: @unchecked Sendable {
     func addHeldBytes(_ bytes: Int, for slot: Int) -> Int {
         heldBytes.withLock { held in
             held[slot] += bytes
+            assert(held[slot] >= 0, "A shard releases only the bytes that it has added.")
             return held[slot]
         }
     }

@@ -139,6 +139,8 @@ final class NodeOutages {
 
     /// Reduces the messages that are too old to their topics.
     func expire() {
+        assert(overflowed & ~nodes == 0, "A node that has missed all topics counts as lacking a message.")
+        assert(outages.indices.allSatisfy { outages[$0] == nil || nodes & 1 << $0 != 0 }, "Each outage is listed.")
         let limit = context.wall - context.timeouts.outage
         for slot in Slots(nodes & ~overflowed) { dropOldest(of: slot) { $0.stamp.sentAt < limit } }
     }

@@ -180,6 +180,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     @inline(never)
     private func beginBatch(_ slot: Int) {
+        assert(used & 1 << UInt64(slot) == 0, "A node is marked as used only while it has an outbox.")
         let outbox = hub.mesh.takeBuffer()
         MessageBatch.messages.begin(outbox, shard: context.index, wall: context.wall)
         outboxes[slot] = Unmanaged.passRetained(outbox)
@@ -221,6 +222,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
         postRetained()
         while used != 0 { post(used.trailingZeroBitCount) }
+        assert(needsNumber == 0 && written == 0, "A round ends when all its messages have been posted.")
         confirmations.endRound()
         if confirmations.isPending { confirm() }
         if confirmations.lagging | outages.nodes != lagging { announceLagging() }

@@ -46,7 +46,7 @@ final class CommandWriter {
                     || context.isDraining)
     }
 
-    /// After the acknowledgements so far, which the command may depend on.
+    /// Appends a command after the deferred acknowledgements, on which it may depend.
     func append(_ command: Command) {
         if hasDeferred { appendAcknowledgements() }
         command.append(to: commands)
@@ -149,8 +149,8 @@ final class CommandWriter {
     }
 
     /// Moves queued broadcasts to the tick's batch while the session log has room, or all of them if the node is stopping.
-    /// Not while a message is being published.
-    /// - Parameter all: whatever room the log has.
+    /// Do not call it while a message is being published.
+    /// - Parameter all: moves them regardless of the log's room.
     func releaseBroadcasts(all: Bool = false) {
         while let item = broadcasts.queue.next(hasRoom: all || broadcasts.hasRoom || context.isDraining) {
             switch item {
@@ -182,8 +182,11 @@ final class CommandWriter {
     /// - Parameter walSequence: of the shard's last commit to the node's own WAL.
     func submit(after walSequence: UInt64) {
         appendAcknowledgements()
+        context.assertConfined()
         let urgency: Urgency = exchange(&isUrgent, with: false) ? .immediate : .paced
-        lastBatch = client.submit(commands, urgency, from: context.index, after: followsWAL ? walSequence : 0)
+        let batch = client.submit(commands, urgency, from: context.index, after: followsWAL ? walSequence : 0)
+        assert(batch >= lastBatch, "A shard's commands join the open batch or a later one.")
+        lastBatch = batch
         commands.removeAll()
         followsWAL = false
         broadcasts.didSubmit(batch: lastBatch)

@@ -84,6 +84,9 @@ final class OutputHolds {
     }
 
     private func append(_ hold: Hold, needsLog: Bool, needsRouting: Bool) {
+        assert(
+            !needsLog || hold.batch >= (needsRouting ? routed : logged).last?.batch ?? 0,
+            "Holds are in the order of their batches, because only the first of a queue is checked.")
         if !needsLog { local.append(hold) } else if needsRouting { routed.append(hold) } else { logged.append(hold) }
     }
 

@@ -99,6 +99,7 @@ final class RowJournal {
     /// The commands of all messages so far are in this batch of the session log, or in an earlier one.
     func didSubmit(batch: UInt64) {
         discardPendingEntries()
+        assert(batch >= records.last?.batch ?? 0, "Records are trimmed from the front, so their batches ascend.")
         for id in unsubmitted { records.append((id, batch)) }
         unsubmitted.removeAll(keepingCapacity: true)
     }

@@ -57,6 +57,8 @@ final class TickCommitter: OutputHolder, CommitOrdering {
     }
 
     func finishTick() {
+        assert(!hasUncommittedWrites, "A tick ends only when it has committed all its writes.")
+        assert(writer.flowEpoch == 0, "An epoch applies to the commands of one message only.")
         logs.local?.finishTick()
         if exchange(&hasInlineTurn, with: false) { logs.node.service?.endInlineTurn() }
         holds.endTick()

@@ -42,6 +42,7 @@ final class UnroutedRouter {
     func timerTick() { if phase == .backingOff { phase = .idle } }
 
     private func step() {
+        assert(phase == .busy, "A step runs only after it was scheduled.")
         guard gate.canRouteUnrouted, let queue = unrouted.queue else { return phase = .idle }
         var effects: StorageEffect = []
         var end: UInt64?
@@ -69,6 +70,7 @@ final class UnroutedRouter {
         unrouted.isUnreadable.store(isUnreadable, ordering: .relaxed)
         guard let end else { return phase = .backingOff }
         committer.whenCommitted(effects) { [self] isCommitted in
+            assert(phase == .busy, "No step begins until the previous one has an outcome.")
             phase = isCommitted && remove(before: end) ? .idle : .backingOff
         }
     }

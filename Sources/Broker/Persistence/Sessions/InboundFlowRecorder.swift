@@ -17,6 +17,7 @@ final class InboundFlowRecorder: InboundFlowRecording {
     }
 
     func beginInboundFlow(_ identifier: UInt16, for message: inout MessageView, of session: Session) {
+        assert(flow == nil && writer.flowEpoch == 0, "A shard publishes one QoS 2 message at a time.")
         let held = HeldSession.of(session)
         writer.flowEpoch = held?.epoch ?? 0
         let earlier = held?.takeJournaledFlow(identifier, for: message)

@@ -60,6 +60,7 @@ final class QueuedEventReporter {
     }
 
     func timerTick() {
+        assert(paused.order.count == paused.epochs.count, "A paused session is listed once.")
         guard !paused.order.isEmpty, mayReport else { return }
         for _ in 0..<min(paused.order.count, Self.maxResumed) {
             let epoch = paused.order.removeFirst()
@@ -91,6 +92,7 @@ final class QueuedEventReporter {
     ) {
         pipeline.publishEvents()
         // If another node has taken the session meanwhile, none of the commands counts, and that node raises the event.
+        assert(logs.writer.flowEpoch == 0, "Events of the log are not handled within a publish.")
         logs.writer.flowEpoch = epoch
         defer { logs.writer.flowEpoch = 0 }
         let id = queued.message.header.id

@@ -181,6 +181,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
 
     func didEnterShard(_ session: Session) {
         guard let held = HeldSession.of(session) else { return }
+        assert(table.isSettled(session), "A shard holds only the sessions that it owns.")
         sessions[held.epoch] = session
         save(session)
     }
@@ -237,6 +238,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     private func hold(_ session: Session, epoch: UInt64) -> HeldSession {
+        assert(session.registration == nil, "A session is held under one epoch at a time.")
         let held = HeldSession(epoch: epoch)
         (session.registration, sessions[epoch]) = (held, session)
         return held

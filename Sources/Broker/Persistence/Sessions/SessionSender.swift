@@ -37,6 +37,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
                 entry, session, held, client,
                 mayExpire: traits.expiresAt > traits.receivedAt || context.wall - traits.receivedAt > 500)
         } else {
+            assert(held.buffer.last.map { $0.position < position } ?? true, "Fed messages wait in the queue's order.")
             held.buffer.append(entry)
             delivery.sendQueued(of: session)
         }
@@ -107,6 +108,7 @@ final class SessionSender: QueueSending, AcknowledgementRecording {
         let (queued, position, identifier) = (
             entry.message, entry.position, HeldSession.packetIdentifier(entry.position)
         )
+        assert(position < held.fedBelow, "A message is sent only to the connection for which it was fed.")
         let isDuplicate = position < held.resendBelow
         while let first = held.resend.first, first.position <= position { held.resend.removeFirst() }
         // A message that may have been sent does not expire. [MQTT-4.3.3-7]

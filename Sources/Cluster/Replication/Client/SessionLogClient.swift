@@ -434,7 +434,8 @@ package final class SessionLogClient: @unchecked Sendable {
         let isImporting = report.isUpgrading || leader?.announcement.isUpgrading == true
         next.filters = isImporting ? .importing : filters.digest == nil ? .missing : .received
         if next.cores == .several, let leader, leader.announcement.voters.count < 2 { next.cores = .oneVoter }
-        next.backlog = stream.bytes > 4 * Self.highWaterMark ? .overfull : stream.bytes > Self.highWaterMark ? .long : .short
+        next.backlog =
+            stream.bytes > 4 * Self.highWaterMark ? .overfull : stream.bytes > Self.highWaterMark ? .long : .short
         if stateBits.exchange(next.bits, ordering: .acquiringAndReleasing) != next.bits {
             rows.update(next.rowConditions, clusterID: clusterID ?? 0)
             delegate.stateChanged(to: next)
