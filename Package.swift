@@ -87,12 +87,19 @@ let commandLine = [
         [
             "Access", "AccessBackends", "Archive", "Bench", "Broker", "Buffers", "ConfigSchema", "Control",
             "EMQXImport", "EMQXSyntax", "History", "JSONTree", "MQTTClient", "MQTTCodec", "Management", "Membership",
-            "Mesh", "NodeConfig", "OfflineRules", "Problems", "Replication", "RowQueue", "RuleEngine", "RuleFiles",
+            "Mesh", "Migrations", "NodeConfig", "OfflineRules", "Problems", "Replication", "RowQueue", "RuleEngine",
+            "RuleFiles",
             "RuleTools", "Setup", "Topics", "CCrypto", "CHangUp", "CLinux", log,
             .product(name: "ArgumentParser", package: "swift-argument-parser"),
             .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             .product(name: "UnixSignals", package: "swift-service-lifecycle"),
         ], unoptimised)
+]
+
+let migrations = [
+    module(
+        "Migrations",
+        ["Broker", "Buffers", "Consensus", "Replication", "Sessions", "Storage", "Topics", log])
 ]
 
 let admin = [
@@ -348,7 +355,7 @@ let testsAndBenchmarks = [
         ]),
     tests("CompressionTests", ["Buffers", "Compression"]),
     tests("ConfigSchemaTests", ["AccessBackends", "ConfigSchema", "NodeConfig"]),
-    tests("ConsensusTests", ["Buffers", "Consensus", "Storage"]),
+    tests("ConsensusTests", ["Buffers", "Consensus", "Migrations", "Storage"]),
     tests("CryptographyTests", ["Cryptography"]),
     tests("ListenersTests", ["Buffers", "ConfigSchema", "Listeners", "NodeConfig", "TLS"]),
     tests("MQTTCodecTests", ["Buffers", "MQTTCodec"]),
@@ -370,7 +377,8 @@ let testsAndBenchmarks = [
 ]
 
 let groups: [[Target]] = [
-    commandLine, admin, config, broker, mqtt, ruleEngine, state, sinks, delivery, clients, cluster, base, system,
+    commandLine, migrations, admin, config, broker, mqtt, ruleEngine, state, sinks, delivery, clients, cluster, base,
+    system,
     testsAndBenchmarks,
 ]
 

@@ -56,7 +56,7 @@ LAYERS = {
         "Retention",
         "Query",
     ],
-    "Cluster/Consensus": ["Interface", "Messages", "Log", "Released", "Core", "Group", "Node"],
+    "Cluster/Consensus": ["Interface", "Messages", "Log", "Core", "Group", "Node"],
     "Cluster/Sessions": ["Format", "State", "Machine"],
     "Delivery/RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
     "Delivery/Dispatcher": [

@@ -9,6 +9,7 @@ import History
 import Logging
 import Management
 import Mesh
+import Migrations
 import NodeConfig
 import Replication
 import ServiceLifecycle
@@ -55,8 +56,12 @@ struct RunningNode {
                     + " Next: restore the cluster settings; to run this node alone, start it and run: sluice ctl cluster leave"
             )
         }
+        try RaftMigration.run(dataDirectory: configuration.node.dataDirectory)
         let environment = ProcessInfo.processInfo.environment
-        let options = NodeOptions(configuration, version: sluiceVersion, environment: environment)
+        var options = NodeOptions(configuration, version: sluiceVersion, environment: environment)
+        options.importSources = { [name = options.name, settings = options.mqtt] in
+            SessionMigration.sources(in: $0, node: name, settings: settings, logger: logger)
+        }
         let access: AccessControl
         do throws(AccessFailure) {
             let administrator = try configuration.api.firstAdministrator.map { name, password throws(AccessFailure) in

@@ -1,6 +1,6 @@
 /// Why a message did not reach a session: the `reason` of `delivery.dropped`, and the last part of its counter's name.
 /// The first five are EMQX's.
-enum DropReason: Int, CaseIterable {
+package enum DropReason: Int, CaseIterable {
     case noLocal, queueFull, expired, qos0, tooLarge
     // The session ended with the message queued or in flight.
     case sessionExpired, sessionEnded, sessionReplaced, cleanStart, kicked, banned

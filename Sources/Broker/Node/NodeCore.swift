@@ -94,7 +94,7 @@ final class NodeCore: @unchecked Sendable {
     /// Starts to take part in the links and the session log, once the shards run. Blocks.
     func connect(_ options: NodeOptions) throws(StorageError) {
         links?.open()
-        try persistence.startSessionLog(settings: options.mqtt)
+        try persistence.startSessionLog(options)
     }
 
     /// Closes the stores, once the shards and the sinks have ended.

@@ -1,5 +1,6 @@
 package import Mesh
 package import NodeConfig
+package import Replication
 package import Storage
 
 /// What a node is made of, in the form that the broker works with; made from the configuration file.
@@ -28,6 +29,8 @@ package struct NodeOptions: Sendable {
     package var temporaryDirectory: String?
     /// What `getenv()` in rules sees; names without their prefix.
     package var ruleEnvironment: [String: String] = [:]
+    /// Returns the data in the node's own WAL that the session log has to import.
+    package var importSources: @Sendable (DurableStore) -> [any ImportSource] = { _ in [] }
 
     package init(version: String, shards: Int) {
         self.version = version

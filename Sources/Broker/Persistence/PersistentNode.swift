@@ -98,13 +98,9 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     }
 
     /// Takes part in the session log, and imports the sessions that an earlier version left in the WAL.
-    func startSessionLog(settings: MQTTZone) throws(StorageError) {
+    func startSessionLog(_ options: NodeOptions) throws(StorageError) {
         guard let service else { return }
-        for source in store.map({
-            LegacySessions.sources(in: $0, node: services.name, settings: settings, logger: services.logger)
-        }) ?? [] {
-            service.imports.add(source)
-        }
+        for source in store.map(options.importSources) ?? [] { service.imports.add(source) }
         try service.start()
     }
 

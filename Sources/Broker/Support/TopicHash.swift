@@ -2,7 +2,7 @@ package import Buffers
 
 /// FNV-1a with a final mix; the cache and the generations use the same one.
 @inline(__always)
-func topicHash(_ topic: Bytes) -> UInt64 {
+package func topicHash(_ topic: Bytes) -> UInt64 {
     var hash = FNV1a.basis
     var position = 0
     let count = topic.count

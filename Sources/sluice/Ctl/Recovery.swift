@@ -3,6 +3,7 @@ import Glibc
 import JSONTree
 import Logging
 import Membership
+import Migrations
 import NodeConfig
 
 /// `sluice ctl cluster recover`: works on the files of a node that does not run.
@@ -41,6 +42,9 @@ struct Recovery {
             throw ControlError(.conflict, "\(error)")
         }
         defer { withExtendedLifetime(directory) {} }
+        do { try RaftMigration.run(dataDirectory: configuration.node.dataDirectory) } catch {
+            throw ControlError(.rejected, "\(error)")
+        }
         let recovery = ClusterRecovery(
             name: name, dataDirectory: configuration.node.dataDirectory, logger: Logger(label: "sluice"))
         do throws(ClusterStorageError) {

@@ -1,5 +1,5 @@
 import Access
-import Buffers
+package import Buffers
 import MQTTCodec
 import Sessions
 
@@ -7,7 +7,7 @@ import Sessions
 ///
 /// The ``SessionDetails`` stand where a reader that does not know them skips them: at the end, or with a will, whose
 /// payload is the end, in the will's queue target.
-struct SessionRecord {
+package struct SessionRecord {
     private static let version: UInt8 = 5
 
     private enum Flag {
@@ -24,19 +24,19 @@ struct SessionRecord {
     /// Milliseconds since 1970, like the next.
     var createdAt: Int64
     /// 0 while the client is connected.
-    var leftAt: Int64
+    package var leftAt: Int64
     /// Seconds.
     var expiryInterval: UInt32
     var isCleanStart: Bool
     var username: String?
-    var owner: String?
+    package var owner: String?
     var access: ClientAccess?
     var will: Will?
     /// The connection whose end has not been raised. [ADR-0067]
     var connection: ConnectionSummary?
     private(set) var details: SessionDetails?
     /// What only versions up to 4 have. An incomplete session was arriving from a node that still has it.
-    private(set) var legacy: (sentBelow: UInt64, connectedAt: Int64, isIncomplete: Bool) = (0, 0, false)
+    package private(set) var legacy: (sentBelow: UInt64, connectedAt: Int64, isIncomplete: Bool) = (0, 0, false)
 
     init(_ session: Session, connection: ConnectionSummary?) {
         (createdAt, leftAt, expiryInterval) = (session.createdAt, session.leftAt, session.expiryInterval)
@@ -46,7 +46,7 @@ struct SessionRecord {
         details = SessionDetails(session)
     }
 
-    var encoded: [UInt8] { OutputBuffer.encode(append) }
+    package var encoded: [UInt8] { OutputBuffer.encode(append) }
 
     private func append(to buffer: OutputBuffer) {
         var flags = isCleanStart ? Flag.cleanStart : 0
@@ -73,7 +73,7 @@ struct SessionRecord {
         StoredMessageCodec.append(will.message.view, targetBytes: details, to: buffer)
     }
 
-    init?(_ bytes: Bytes, clientID: String) {
+    package init?(_ bytes: Bytes, clientID: String) {
         var reader = StoredReader(bytes)
         let (version, flags) = (reader.byte(), reader.byte())
         guard 1...Self.version ~= version else { return nil }

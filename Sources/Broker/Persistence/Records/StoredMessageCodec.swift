@@ -1,5 +1,5 @@
-import Buffers
-import Sessions
+package import Buffers
+package import Sessions
 
 /// A message's bytes as they lie in a queue, a table or a session's own record:
 ///
@@ -10,7 +10,7 @@ import Sessions
 ///
 /// The filter field holds the time of a retained message's stamp, a will's details, or a filter of version 0.1.
 /// Little-endian. The publisher's session is not in it: its number means nothing in another life of the node.
-struct StoredMessageCodec {
+package struct StoredMessageCodec {
     static let version: UInt8 = 1
     static let headerBytes = 60
 
@@ -69,13 +69,13 @@ struct StoredMessageCodec {
     }
 
     /// A message that was read back; its parts point into the bytes that were decoded.
-    struct Decoded {
+    package struct Decoded {
         var topic: Bytes
         var properties: Bytes
         var payload: Bytes
         var traits: MessageTraits
         var id: MessageID
-        var target: QueueTarget?
+        package var target: QueueTarget?
         var clientID: Bytes
         var username: Bytes?
         var origin: UInt64 = 0
@@ -87,8 +87,13 @@ struct StoredMessageCodec {
         }
 
         /// Encodes it again, without its target.
-        func append(to buffer: OutputBuffer) {
+        package func append(to buffer: OutputBuffer) {
             StoredMessageCodec.append(view, client: clientID, user: username, to: buffer)
+        }
+
+        /// Returns the command that routes the message without No Local. `body` is the message as ``append(to:)`` wrote it.
+        package func makePublish(_ body: Bytes, settings: MQTTZone) -> Publish {
+            Publish(body, of: view, clientCount: 0, hasClient: false, settings: settings)
         }
 
         /// A copy with its publisher.
@@ -106,7 +111,7 @@ struct StoredMessageCodec {
     }
 
     /// - Returns: nil when the bytes are not what this version writes.
-    static func decode(_ bytes: Bytes) -> Decoded? {
+    package static func decode(_ bytes: Bytes) -> Decoded? {
         var reader = StoredReader(bytes)
         guard reader.byte() == version else { return nil }
         let flags = reader.byte()

@@ -30,7 +30,6 @@ final class RaftGroup: @unchecked Sendable {
     ) throws(ConsensusStartError) {
         self.configuration = configuration
         self.logger = logger
-        try ReleasedConversion(configuration).run()
         var (stored, wal) = try StoredMember.open(configuration)
         applier = Applier(machine)
         do {

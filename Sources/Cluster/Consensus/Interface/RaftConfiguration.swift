@@ -67,11 +67,9 @@ package struct RaftConfiguration: Sendable {
 
     var secondsSince1970: Int64 { runtime.read().wallNanoseconds / 1_000_000_000 }
 
-    var folder: String { "\(directory)/\(group)" }
+    package var folder: String { "\(directory)/\(group)" }
     /// The log's segments and its snapshot.
-    var raftFolder: String { "\(folder)/raft" }
-    /// Where releases up to 0.3 have them.
-    var releasedFolder: String { "\(folder)/log" }
+    package var raftFolder: String { "\(folder)/raft" }
     var cacheFile: String { "\(folder)/state" }
     /// Says that this member has had a term. Beside the folder, so that it outlives it.
     var markFile: String { "\(directory)/\(group).member" }
@@ -97,7 +95,7 @@ package struct ConsensusStartError: Error, Sendable, Equatable, CustomStringConv
         self.description = description
     }
 
-    init(_ error: StorageError) {
+    package init(_ error: StorageError) {
         guard case .damaged(let finding) = error else {
             self.init(.unusable, error.description)
             return

@@ -1,4 +1,4 @@
-import Buffers
+package import Buffers
 import CCRC32C
 
 /// A state machine's state with checksums, as it is in snapshots and in the state cache.
@@ -7,8 +7,8 @@ import CCRC32C
 ///
 ///     header  "SLUICHNK" · u32 format (1) · u32 count of chunks · u64 index · u64 term · u32 CRC32C of these 32 bytes · u32 0
 ///     chunk   u64 length · u32 CRC32C of the contents · u32 0 · contents · zeros up to a multiple of 8
-struct Chunks: Sendable {
-    struct Damage: Error { var offset: Int }
+package struct Chunks: Sendable {
+    package struct Damage: Error { package var offset: Int }
 
     private static let magic: UInt64 = 0x4B4E_4843_4955_4C53
     private static let format: UInt32 = 1
@@ -24,7 +24,7 @@ struct Chunks: Sendable {
         self.parts = parts.map { $0[...] }
     }
 
-    init(decoding bytes: ArraySlice<UInt8>) throws(Damage) {
+    package init(decoding bytes: ArraySlice<UInt8>) throws(Damage) {
         (index, term, parts) = try bytes.withUnsafeBytes { raw in
             Result { () throws(Damage) in try Self.decode(raw, of: bytes) }
         }.get()
@@ -55,7 +55,7 @@ struct Chunks: Sendable {
     }
 
     /// The CRC32C with the zeros after it.
-    static func checksum(_ bytes: Bytes) -> UInt64 { UInt64(sluice_crc32c(0, bytes.baseAddress, bytes.count)) }
+    package static func checksum(_ bytes: Bytes) -> UInt64 { UInt64(sluice_crc32c(0, bytes.baseAddress, bytes.count)) }
 
     var byteCount: Int { parts.reduce(0) { $0 + $1.count } }
 

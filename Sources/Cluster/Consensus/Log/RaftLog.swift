@@ -1,7 +1,7 @@
 import DequeModule
 
 /// A member's Raft log in memory: the entries since its newest snapshot, and some before it for followers that are behind.
-struct RaftLog {
+package struct RaftLog {
     /// Index 0 without a snapshot.
     private(set) var snapshot = SnapshotPosition()
     private(set) var firstIndex: UInt64 = 1
@@ -9,7 +9,7 @@ struct RaftLog {
     /// Those among the entries, in order.
     private var memberships: [Membership] = []
 
-    var lastIndex: UInt64 { firstIndex + UInt64(entries.count) - 1 }
+    package var lastIndex: UInt64 { firstIndex + UInt64(entries.count) - 1 }
     var lastTerm: UInt64 { entries.last?.term ?? snapshot.term }
     /// The newest, which applies whether or not it is committed.
     var membership: Membership { membership(asOf: .max) }
@@ -30,7 +30,7 @@ struct RaftLog {
     }
 
     /// Replaces the entries from `index` on. An index outside the log begins it anew.
-    mutating func put(_ entry: RaftEntry, at index: UInt64) {
+    package mutating func put(_ entry: RaftEntry, at index: UInt64) {
         if index < firstIndex || index > lastIndex + 1 { restart(at: index) }
         if index <= lastIndex {
             entries.removeLast(Int(lastIndex - index) + 1)
@@ -41,7 +41,7 @@ struct RaftLog {
     }
 
     /// Drops all entries.
-    mutating func restart(at index: UInt64) {
+    package mutating func restart(at index: UInt64) {
         entries = []
         memberships = []
         firstIndex = index

@@ -4,13 +4,17 @@ import Storage
 /// A state machine's state in place of the entries up to a position. A member has one, in the file `snapshot`:
 ///
 ///     "SLUISNAP" · u64 format (1) · i64 seconds since 1970 · the position · u64 CRC32C of all this · the state as Chunks
-struct RaftSnapshot: Sendable {
+package struct RaftSnapshot: Sendable {
     private static let magic: UInt64 = 0x5041_4E53_4955_4C53
     private static let format: UInt64 = 1
 
-    var position: SnapshotPosition
+    package var position: SnapshotPosition
     var time: Int64
     var state: Chunks
+
+    package init(position: SnapshotPosition, time: Int64, state: Chunks) {
+        (self.position, self.time, self.state) = (position, time, state)
+    }
 
     var summary: ConsensusSnapshots.Newest { .init(index: position.index, bytes: UInt64(state.byteCount), time: time) }
 

@@ -1,12 +1,16 @@
-import Storage
+package import Storage
 
 /// What a member finds on its disk when it starts.
-struct StoredMember {
-    var ballot = Ballot()
-    var log = RaftLog()
-    var snapshot: RaftSnapshot?
+package struct StoredMember {
+    var ballot: Ballot
+    package var log = RaftLog()
+    package var snapshot: RaftSnapshot?
 
-    /// Creates the files if there are none. Convert those of an earlier release first.
+    package init(ballot: Ballot = Ballot(), snapshot: RaftSnapshot? = nil) {
+        (self.ballot, self.snapshot) = (ballot, snapshot)
+    }
+
+    /// Creates the files if there are none.
     static func open(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> (StoredMember, RaftWAL) {
         let folder = configuration.raftFolder
         var member = StoredMember()
@@ -28,9 +32,23 @@ struct StoredMember {
         return (member, wal)
     }
 
+    /// Writes and syncs all of it into a folder that does not exist yet.
+    package func create(in folder: String, _ configuration: RaftConfiguration) throws(StorageError) {
+        try configuration.files.makeDirectories(folder)
+        if var snapshot {
+            snapshot.time = configuration.secondsSince1970
+            try snapshot.write(in: folder, files: configuration.files)
+        }
+        var empty = RaftLog()
+        let wal = try RaftWAL(folder: folder, configuration, into: &empty)
+        defer { wal.close() }
+        let entries = (log.firstIndex..<log.lastIndex + 1).map { RaftWAL.Record.entry(log[$0], index: $0) }
+        try wal.write([.ballot(ballot), .restart(at: log.firstIndex)] + entries)
+    }
+
     /// The state that the member last applied.
     /// - Returns: nil if there is none, or if it is damaged: the log has the same state.
-    static func readCache(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Chunks? {
+    package static func readCache(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Chunks? {
         let bytes: [UInt8]?
         do { bytes = try configuration.files.readFile(configuration.cacheFile) } catch {
             throw ConsensusStartError(error)
@@ -40,7 +58,7 @@ struct StoredMember {
 
     /// Checks that the entries continue the snapshot.
     /// - Returns: whether they were dropped, because the member ended while a leader's snapshot was replacing them.
-    mutating func joinLogAndSnapshot(in folder: String) throws(ConsensusStartError) -> Bool {
+    package mutating func joinLogAndSnapshot(in folder: String) throws(ConsensusStartError) -> Bool {
         let position = snapshot?.position ?? SnapshotPosition()
         guard log.firstIndex <= position.index + 1 else {
             throw ConsensusStartError(
@@ -72,7 +90,7 @@ struct StoredMember {
 
     /// A member that has lost entries which it acknowledged must not vote.
     /// - Parameter cache: the state that it last applied.
-    func checkNothingIsMissing(cache: Chunks?, _ configuration: RaftConfiguration) throws(ConsensusStartError) {
+    package func checkNothingIsMissing(cache: Chunks?, _ configuration: RaftConfiguration) throws(ConsensusStartError) {
         let subject = "the Raft log in \(configuration.raftFolder)"
         if log.lastIndex == 0, ballot.term == 0, configuration.files.exists(configuration.markFile) {
             throw ConsensusStartError(

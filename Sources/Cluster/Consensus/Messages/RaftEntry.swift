@@ -1,7 +1,7 @@
 import Buffers
 
 /// One entry of a Raft log.
-struct RaftEntry: Sendable {
+package struct RaftEntry: Sendable {
     /// libraft's numbers, which are stored and sent.
     enum Kind: UInt8, Sendable { case commands = 1, barrier, members }
 
@@ -71,15 +71,17 @@ struct Membership: Sendable, Equatable {
 }
 
 /// The term and the vote that a member must not forget.
-struct Ballot: Sendable, Equatable {
-    var term: UInt64 = 0
+package struct Ballot: Sendable, Equatable {
+    package var term: UInt64
     /// 0 for none.
-    var vote: UInt64 = 0
+    package var vote: UInt64
+
+    package init(term: UInt64 = 0, vote: UInt64 = 0) { (self.term, self.vote) = (term, vote) }
 }
 
 /// The last entry that a snapshot contains, and the members as of it.
-struct SnapshotPosition: Sendable, Equatable {
-    var index: UInt64 = 0
+package struct SnapshotPosition: Sendable, Equatable {
+    package var index: UInt64 = 0
     var term: UInt64 = 0
     var membership = Membership()
 }

@@ -1,4 +1,4 @@
-import Buffers
+package import Buffers
 
 // The encoding of libraft's libuv layer. Little-endian:
 //   preamble  u8 type · 0 · u8 version · 5 zeros · u64 length of the header
@@ -139,13 +139,13 @@ extension RaftMessage {
 }
 
 /// What libraft writes ahead of an entry's data, in messages and files: u64 term · u8 kind · 3 zeros · u32 length.
-struct EntryHeader {
+package struct EntryHeader {
     var term: UInt64
     var kind: UInt8
-    var length: UInt32
+    package var length: UInt32
 
     /// A u64 count, then so many headers.
-    static func readList(_ input: inout StoredReader) -> [EntryHeader] {
+    package static func readList(_ input: inout StoredReader) -> [EntryHeader] {
         let count = input.integer(UInt64.self)
         var headers: [EntryHeader] = []
         while headers.count < count, !input.hasFailed {
@@ -158,7 +158,7 @@ struct EntryHeader {
     }
 
     /// - Returns: nil if one of them is invalid.
-    static func entries(_ headers: [EntryHeader], data: ArraySlice<UInt8>) -> [RaftEntry]? {
+    package static func entries(_ headers: [EntryHeader], data: ArraySlice<UInt8>) -> [RaftEntry]? {
         var rest = data
         var entries: [RaftEntry] = []
         for header in headers {
@@ -178,6 +178,11 @@ extension SnapshotPosition {
     /// Reads the fields after the index.
     init?(index: UInt64, _ input: inout StoredReader) {
         let term = input.integer(UInt64.self)
+        self.init(index: index, term: term, &input)
+    }
+
+    /// Reads the fields after the term.
+    package init?(index: UInt64, term: UInt64, _ input: inout StoredReader) {
         let membershipIndex = input.integer(UInt64.self)
         guard index > 0, index < 1 << 62, term > 0,
             let members = Membership.decode(input.take(Int(clamping: input.integer(UInt64.self))))

@@ -11,7 +11,6 @@ package enum RaftDirectory {
         package var members: [ConsensusMember]
     }
 
-    /// Leaves the directory of an earlier release as it is.
     package static func inspect(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Inspection {
         let member = try read(configuration)
         return Inspection(
@@ -32,16 +31,9 @@ package enum RaftDirectory {
     }
 
     private static func read(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> StoredMember {
-        var member = StoredMember()
-        let conversion = ReleasedConversion(configuration)
-        if conversion.isCommitted {
-            try conversion.run()
-            let wal: RaftWAL
-            (member, wal) = try StoredMember.open(configuration)
-            wal.close()
-        } else if configuration.files.exists(configuration.releasedFolder) {
-            member = try ReleasedDirectory(configuration.releasedFolder, files: configuration.files).read()
-        }
+        guard configuration.files.exists(configuration.raftFolder) else { return StoredMember() }
+        let (member, wal) = try StoredMember.open(configuration)
+        wal.close()
         return member
     }
 
@@ -50,7 +42,6 @@ package enum RaftDirectory {
     package static func recover(_ configuration: RaftConfiguration, members: [ConsensusMember])
         throws(ConsensusStartError)
     {
-        try ReleasedConversion(configuration).run()
         var (member, wal) = try StoredMember.open(configuration)
         defer { wal.close() }
         guard member.log.lastIndex > 0 else {

@@ -1,25 +1,46 @@
-import Buffers
+package import Consensus
 import Storage
 
 /// Converts the Raft directory of releases 0.1 to 0.3.
 ///
 /// The new directory is written and synced under a temporary name. Renaming the old one then commits the conversion: until
 /// that step the old log counts, and after it no earlier release can start. So a crash at any point leaves one whole log.
-struct ReleasedConversion {
+package struct RaftMigration {
     private let configuration: RaftConfiguration
     private var files: any FileOperations { configuration.files }
 
+    private var libuvFolder: String { configuration.folder + "/log" }
     private var newFolder: String { configuration.raftFolder + ".new" }
-    private var oldFolder: String { configuration.releasedFolder + ".old" }
+    private var oldFolder: String { libuvFolder + ".old" }
 
-    init(_ configuration: RaftConfiguration) { self.configuration = configuration }
+    package init(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
     /// Whether the member has a log in the current format.
-    var isCommitted: Bool { files.exists(configuration.raftFolder) || files.exists(oldFolder) }
+    private var isCommitted: Bool { files.exists(configuration.raftFolder) || files.exists(oldFolder) }
 
-    func run() throws(ConsensusStartError) {
-        if files.exists(configuration.releasedFolder) {
-            let member = try ReleasedDirectory(configuration.releasedFolder, files: files).read()
+    /// Converts the logs of the cluster and of its sessions. The caller holds the data directory's lock.
+    package static func run(dataDirectory: String) throws(ConsensusStartError) {
+        let sessions = dataDirectory + "/sessions"
+        let members = (SystemFiles().list(sessions) ?? []).filter { $0.hasPrefix("raft-") }
+        for (directory, group) in [(dataDirectory + "/cluster", "meta")]
+            + members.map({ ("\(sessions)/\($0)", "data") })
+        {
+            // A log's files hold neither the member's id nor its name.
+            var configuration = RaftConfiguration(id: 0, name: "", directory: directory)
+            configuration.group = group
+            do { try RaftMigration(configuration).run() } catch {
+                guard error.kind != .unusable else { throw error }
+                throw ConsensusStartError(
+                    error.kind,
+                    "\(error)\nNext: if the other cores have a quorum, move \(dataDirectory) away, start the node and "
+                        + "join it again; otherwise restore a backup")
+            }
+        }
+    }
+
+    package func run() throws(ConsensusStartError) {
+        if files.exists(libuvFolder) {
+            let member = try LibuvDirectory(libuvFolder, files: files).read()
             if isCommitted { try deleteEmpty(member) } else { try commit(member) }
         }
         guard files.exists(oldFolder) else { return }
@@ -38,15 +59,16 @@ struct ReleasedConversion {
                 "\(configuration.folder) has two Raft logs: log of an earlier release, and raft. "
                     + "Restore a backup into an empty data directory, not over an existing one")
         }
-        try converting { () throws(StorageError) in try delete(configuration.releasedFolder) }
+        try converting { () throws(StorageError) in try delete(libuvFolder) }
     }
 
     private func commit(_ member: StoredMember) throws(ConsensusStartError) {
         // A node that refuses to start keeps its old files.
         try member.checkNothingIsMissing(cache: StoredMember.readCache(configuration), configuration)
         try converting { () throws(StorageError) in
-            try write(member, to: newFolder)
-            try rename(configuration.releasedFolder, to: oldFolder)
+            try delete(newFolder)
+            try member.create(in: newFolder, configuration)
+            try rename(libuvFolder, to: oldFolder)
         }
     }
 
@@ -59,21 +81,6 @@ struct ReleasedConversion {
     private func rename(_ path: String, to newPath: String) throws(StorageError) {
         try files.check(files.rename(path, to: newPath), "rename", path)
         try files.syncParent(of: newPath)
-    }
-
-    private func write(_ member: StoredMember, to folder: String) throws(StorageError) {
-        try delete(folder)
-        try files.makeDirectories(folder)
-        if var snapshot = member.snapshot {
-            snapshot.time = configuration.secondsSince1970
-            try snapshot.write(in: folder, files: files)
-        }
-        var empty = RaftLog()
-        let wal = try RaftWAL(folder: folder, configuration, into: &empty)
-        defer { wal.close() }
-        let log = member.log
-        let entries = (log.firstIndex..<log.lastIndex + 1).map { RaftWAL.Record.entry(log[$0], index: $0) }
-        try wal.write([.ballot(member.ballot), .restart(at: log.firstIndex)] + entries)
     }
 
     private func delete(_ folder: String) throws(StorageError) {

@@ -1,13 +1,28 @@
+package import Broker
 import Buffers
-import Logging
-import Replication
+package import Logging
+package import Replication
 import Sessions
-import Storage
+package import Storage
 import Topics
+
+/// Finds the sessions of version 0.1, which the session log imports once the node runs.
+package enum SessionMigration {
+    package static func sources(in store: DurableStore, node: String, settings: MQTTZone, logger: Logger)
+        -> [any ImportSource]
+    {
+        let sessions = LegacySessions(store: store, node: node, logger: logger)
+        let backlogs = Dictionary(grouping: sessions.queues(LegacySessions.Prefix.node)) {
+            String(decoding: $0.name.dropFirst(2), as: UTF8.self)
+        }
+        return (sessions.isEmpty ? [] : [sessions])
+            + backlogs.map { LegacyBacklog(sessions: sessions, target: $0.key, queues: $0.value, settings: settings) }
+    }
+}
 
 /// The sessions and delayed messages that version 0.1 stored in the node's own WAL. They stay there until the session log
 /// has imported them. [ADR-0033]
-struct LegacySessions: ImportSource {
+private struct LegacySessions: ImportSource {
     private enum Table {
         static let subscriptions: UInt32 = 1
         static let released: UInt32 = 2
@@ -19,7 +34,7 @@ struct LegacySessions: ImportSource {
     }
 
     /// The first byte of a queue's name.
-    private enum Prefix {
+    enum Prefix {
         static let session = UInt8(ascii: "s")
         /// The session's inbound QoS 2 flows.
         static let flows = UInt8(ascii: "x")
@@ -36,21 +51,11 @@ struct LegacySessions: ImportSource {
     var name: String { "the sessions in \(store.log.options.directory)" }
     var blocksCluster: Bool { true }
     var awaitedNode: String? { nil }
-
-    static func sources(in store: DurableStore, node: String, settings: MQTTZone, logger: Logger) -> [any ImportSource]
-    {
-        let sessions = LegacySessions(store: store, node: node, logger: logger)
-        let backlogs = Dictionary(grouping: sessions.queues(Prefix.node)) {
-            String(decoding: $0.name.dropFirst(2), as: UTF8.self)
-        }
-        let hasSessions = [Prefix.session, Prefix.flows, Prefix.journal].contains { !sessions.queues($0).isEmpty }
-        return (hasSessions ? [sessions] : [])
-            + backlogs.map { LegacyBacklog(sessions: sessions, target: $0.key, queues: $0.value, settings: settings) }
-    }
+    var isEmpty: Bool { [Prefix.session, Prefix.flows, Prefix.journal].allSatisfy { queues($0).isEmpty } }
 
     static func origin(_ node: String) -> UInt64 { withBytes(node) { topicHash($0) } | 1 }
 
-    private func queues(_ prefix: UInt8) -> [StoredQueue] {
+    func queues(_ prefix: UInt8) -> [StoredQueue] {
         store.queues().filter { $0.name.first == prefix }.sorted { $0.id < $1.id }
     }
 
@@ -96,8 +101,9 @@ struct LegacySessions: ImportSource {
         }
         var delayed: [(key: [UInt8], value: [UInt8])] = []
         try store.forEach(inTable: Table.delayed) { key, value in
+            // The two halves of the message id were little-endian, and the session log has them big-endian.
             delayed.append(
-                (StoredMessageCodec.key(MessageID(high: Self.number(key), low: Self.number(key.dropFirst(8)))), value))
+                (Array(key.prefix(8).reversed() + key.dropFirst(8).prefix(8).reversed()), value))
         }
         for entry in delayed.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             try SessionExport.withBytes(entry.key, entry.value) { key, value throws(StorageError) in
@@ -134,7 +140,8 @@ struct LegacySessions: ImportSource {
             (subscription.noLocal, subscription.retainAsPublished) = (flags & 1 != 0, flags & 2 != 0)
             (subscription.retainHandling, subscription.identifier) = (reader.byte(), reader.integer())
             // The first layout has no claim.
-            let own = Array(Subscription.topicFilter(of: String(decoding: filter, as: UTF8.self)).utf8)
+            let text = String(decoding: filter, as: UTF8.self)
+            let own = Array((SharedFilter(text)?.filter ?? ExclusiveFilter.inner(text) ?? text).utf8)
             subscription.claim = reader.isAtEnd ? own : reader.optional().map { Array($0) }
             return subscription
         }
@@ -149,7 +156,7 @@ struct LegacySessions: ImportSource {
             let qos = UInt8(stored.note & 3)
             // Its PUBREC was written, and its removal was not.
             if qos == 2, stored.position < image.status.sentBelow,
-                released.contains(HeldSession.packetIdentifier(stored.position))
+                released.contains(UInt16(stored.position % 65_535 + 1))
             {
                 return
             }
@@ -204,8 +211,7 @@ private struct LegacyBacklog: ImportSource, @unchecked Sendable {
                 }
                 body.removeAll()
                 decoded.append(to: body)
-                var publish = Publish(
-                    body.bytes, of: decoded.view, clientCount: 0, hasClient: false, settings: settings)
+                var publish = decoded.makePublish(body.bytes, settings: settings)
                 publish.origin = LegacySessions.origin(target)
                 publish.turn = UInt32(truncatingIfNeeded: stored.position)
                 try SessionExport.withBytes(decoded.target?.sharedFilter ?? [], []) { group, _ throws(StorageError) in

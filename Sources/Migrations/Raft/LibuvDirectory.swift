@@ -1,9 +1,10 @@
 import Buffers
+import Consensus
 import Storage
 
 /// Reads the Raft directory of releases 0.1 to 0.3, which libraft's libuv layer wrote (its `docs/disk-format.rst`).
 /// It changes no file.
-struct ReleasedDirectory {
+struct LibuvDirectory {
     private let folder: String
     private let files: any FileOperations
     private let names: [String]
@@ -21,7 +22,7 @@ struct ReleasedDirectory {
         let closed = closedSegments
         member.log.restart(at: closed.first?.indexes.lowerBound ?? snapshotIndex + 1)
         for (name, indexes) in closed {
-            let segment = ReleasedSegment(try bytes(of: name))
+            let segment = LibuvSegment(try bytes(of: name))
             // A crash during a truncation leaves more entries than the name says.
             guard segment.entries.count >= indexes.count else { throw damage(name, at: segment.end) }
             for (index, entry) in zip(indexes, segment.entries) { member.log.put(entry, at: index) }
@@ -29,7 +30,7 @@ struct ReleasedDirectory {
         // Only the last write may be torn.
         var torn: ConsensusStartError?
         for name in openSegments {
-            let segment = ReleasedSegment(try bytes(of: name))
+            let segment = LibuvSegment(try bytes(of: name))
             if segment.isCut { throw damage(name, at: segment.end) }
             if let torn, !segment.entries.isEmpty { throw torn }
             for entry in segment.entries { member.log.put(entry, at: member.log.lastIndex + 1) }
@@ -88,20 +89,16 @@ struct ReleasedDirectory {
         }
         guard let (name, numbers) = snapshots.max(by: { $0.numbers.lexicographicallyPrecedes($1.numbers) })
         else { return nil }
-        let membership = try bytes(of: name + ".meta").withUnsafeBytes { raw -> Membership? in
+        let position = try bytes(of: name + ".meta").withUnsafeBytes { raw -> SnapshotPosition? in
             var input = StoredReader(raw)
-            guard input.integer(UInt64.self) == 1, input.integer() == UInt64(ReleasedSegment.checksum(input.rest))
+            guard input.integer(UInt64.self) == 1, input.integer() == UInt64(LibuvSegment.checksum(input.rest))
             else { return nil }
-            let index = input.integer(UInt64.self)
-            return Membership.decode(input.take(Int(clamping: input.integer(UInt64.self))))
-                .map { Membership(index: index, members: $0) }
+            return SnapshotPosition(index: numbers[1], term: numbers[0], &input)
         }
-        guard let membership else { throw damage(name + ".meta", at: 0) }
+        guard let position else { throw damage(name + ".meta", at: 0) }
         let state = try bytes(of: name)
         do throws(Chunks.Damage) {
-            return RaftSnapshot(
-                position: SnapshotPosition(index: numbers[1], term: numbers[0], membership: membership), time: 0,
-                state: try Chunks(decoding: state[...]))
+            return RaftSnapshot(position: position, time: 0, state: try Chunks(decoding: state[...]))
         } catch { throw damage(name, at: error.offset) }
     }
 

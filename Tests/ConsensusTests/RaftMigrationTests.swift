@@ -1,12 +1,13 @@
 import Buffers
 import Consensus
 import Foundation
+import Migrations
 import Storage
 import Synchronization
 import Testing
 
 /// The Raft directory of releases 0.1 to 0.3. `make check-released` opens real ones.
-@Suite("Conversion of released directories") struct ConversionTests {
+@Suite("Migration of Raft directories") struct RaftMigrationTests {
     private static let members = OutputBuffer.encode { buffer in
         buffer.append(1)
         for word in [1, 1] as [UInt64] { buffer.append(littleEndian: word) }
@@ -50,6 +51,11 @@ import Testing
         for (name, bytes) in files { try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(name)")) }
     }
 
+    private func upgrade(_ cluster: TestCluster) throws {
+        try RaftMigration(cluster.configuration(1)).run()
+        try cluster.start(1)
+    }
+
     @Test func `A conversion that is killed at any step loses nothing`() throws {
         let cluster = TestCluster()
         var steps = 0
@@ -60,7 +66,10 @@ import Testing
             let files = DyingFiles(after: steps)
             configuration.files = files
             let node = RaftNode(configuration, machine: HashMachine(), transport: nil)
-            let outcome = Result { try node.start() }
+            let outcome = Result {
+                try RaftMigration(configuration).run()
+                try node.start()
+            }
             hasFinished = !files.isDead
             if hasFinished { try outcome.get() }
             node.stop()
@@ -69,7 +78,7 @@ import Testing
                 !folders.contains("log") || !folders.contains("raft"), "0.3 would run on a log that no longer counts")
             // As 0.3 does when it is started in between.
             mkdir(cluster.directory(1) + "/meta/log", 0o700)
-            try cluster.start(1)
+            try upgrade(cluster)
             #expect(cluster[1]?.machine.state.numbers == Set(2...40), "killed after \(steps) steps")
             #expect(cluster[1]?.node.status.term ?? 0 > 2)
             #expect(access(cluster.directory(1) + "/meta/log", F_OK) != 0)
@@ -79,19 +88,19 @@ import Testing
         #expect(steps > 20)
     }
 
-    @Test func `A torn last write is dropped, and inspecting changes no file`() throws {
+    @Test func `A torn last write is dropped`() throws {
         let cluster = TestCluster()
         try released(in: cluster) { $0["open-10"]?[8 + 9 * 56 + 44] ^= 1 }
+        try RaftMigration(cluster.configuration(1)).run()
         let inspection = try RaftDirectory.inspect(cluster.configuration(1))
         #expect(inspection.term == 2 && inspection.lastIndex == 39 && inspection.members.map(\.name) == ["node1"])
-        #expect(try FileManager.default.contentsOfDirectory(atPath: cluster.directory(1) + "/meta") == ["log"])
     }
 
     @Test(arguments: ["0000000000000011-0000000000000020", "open-9", "metadata1"])
     func `A damaged file refuses the start by its name, and stays`(name: String) throws {
         let cluster = TestCluster()
         try released(in: cluster) { $0[name]?[name == "metadata1" ? 0 : 100] ^= 4 }
-        let error = #expect(throws: ConsensusStartError.self) { try cluster.start(1) }
+        let error = #expect(throws: ConsensusStartError.self) { try upgrade(cluster) }
         #expect(error?.kind == .damaged && error?.description.contains(name) == true)
         #expect(try FileManager.default.contentsOfDirectory(atPath: cluster.directory(1) + "/meta") == ["log"])
     }
@@ -101,10 +110,10 @@ import Testing
         try released(in: cluster)
         let log = cluster.directory(1) + "/meta/log"
         try FileManager.default.copyItem(atPath: log, toPath: cluster.folder + "/backup")
-        try cluster.start(1)
+        try upgrade(cluster)
         cluster.stop(1)
         try FileManager.default.moveItem(atPath: cluster.folder + "/backup", toPath: log)
-        let error = #expect(throws: ConsensusStartError.self) { try cluster.start(1) }
+        let error = #expect(throws: ConsensusStartError.self) { try upgrade(cluster) }
         #expect(error?.description.contains("two Raft logs") == true)
         #expect(access(log + "/open-9", F_OK) == 0)
     }
@@ -112,7 +121,7 @@ import Testing
     @Test func `A missing segment refuses the start`() throws {
         let cluster = TestCluster()
         try released(in: cluster) { $0["0000000000000001-0000000000000010"] = nil }
-        #expect(#expect(throws: ConsensusStartError.self) { try cluster.start(1) }?.kind == .entriesMissing)
+        #expect(#expect(throws: ConsensusStartError.self) { try upgrade(cluster) }?.kind == .entriesMissing)
     }
 }
 

@@ -1,9 +1,10 @@
 import Buffers
+import Consensus
 
 /// The entries in a segment file of libraft's libuv layer: u64 format (1), then batches, then zeros.
 ///
 ///     batch  u32 CRC of the headers · u32 CRC of the data · the entries' headers · their data
-struct ReleasedSegment {
+struct LibuvSegment {
     private static let table: [UInt32] = (0..<256).map { byte in
         (0..<8).reduce(byte << 24) { crc, _ in crc & 0x8000_0000 != 0 ? crc << 1 ^ 0x04C1_1DB7 : crc << 1 }
     }
