@@ -39,7 +39,7 @@ interface Member {
   lag: number | null;
   address: string;
   version: string;
-  /** Absent for a node that is down or held at feature level 7. */
+  /** Absent for a node that is down. */
   facts?: Facts;
 }
 interface Facts {
@@ -89,7 +89,7 @@ interface Overview {
   node: string;
   version: string;
   /** The highest version of rules that all nodes know. */
-  rule_version?: number;
+  rule_version: number;
   missing_nodes?: string[];
   cluster: {
     name?: string;

@@ -50,12 +50,12 @@ export function onStatus(signal, listener) {
 }
 
 /**
- * The version that new rules get: the highest that all nodes know.
+ * The version that new rules get.
  * @param {AbortSignal} signal
  * @returns {Promise<number>}
  */
 export async function latestRuleVersion(signal) {
-  return (status.overview ?? (await get("overview", {}, signal))).rule_version ?? 1;
+  return (status.overview ?? (await get("overview", {}, signal))).rule_version;
 }
 
 /** Why rules and webhooks cannot be saved; empty if they can. */

@@ -216,7 +216,7 @@ export async function render({ root, id, query, signal }) {
   const names = [
     field(t("Rule id"), bound(input({ readonly: !!rule, required: true }), draft.value, ["name"])),
     field(t("Description"), bound(input(), definition, ["description"])),
-    versionField(definition, latest),
+    versionField(definition),
   ];
   const left = h(
     "div",

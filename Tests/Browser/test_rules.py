@@ -4,12 +4,9 @@ import pytest
 from playwright.sync_api import expect
 
 from scene import archived, publish
-from support.api import brokers, serve
 from support.broker import run_sluice
-from support.cluster import starter
 from support.mqtt import unique
 from support.state import wait_for_state
-from support.waiting import wait_for
 
 SQL = 'SELECT payload.temp AS temp\nFROM "{}/+"\nWHERE payload.temp > {}'
 
@@ -65,19 +62,6 @@ def test_a_new_rule_has_version_2_and_a_saved_one_keeps_its_version(nodes, tab, 
     tab.open_dialog("Save")
     tab.confirm("Save")
     assert nodes[0].api.get(f"rules/{rule}")["version"] == 2
-
-
-def test_a_new_rule_has_version_1_while_a_node_lacks_version_2(open_tab):
-    with brokers() as start:
-        node = serve(starter(start), "n1", config={"cluster": {"feature_level": 8}})
-        wait_for(lambda: node.api.get("overview")["rule_version"] == 1)
-        tab = open_tab(node)
-        tab.go("new-rule")
-        expect(tab.field("Rule version").get_by_role("option")).to_have_text(["Version 1: EMQX"])
-        tab.open_dialog("Save")
-        tab.confirm("Save")
-        assert [each["version"] for each in node.api.get("rules")["data"]] == [1]
-        tab.page.close()
 
 
 def test_live_and_archived_messages_as_input(nodes, tab, rule):

@@ -37,7 +37,6 @@ export default {
   "Rule version": "规则版本",
   "Version 2: SQL": "版本 2：SQL",
   "Version 1: EMQX": "版本 1：EMQX",
-  "Version 2 is available when all nodes have been upgraded.": "所有节点升级后才能使用版本 2。",
   Columns: "字段",
   Completions: "补全建议",
   Condition: "条件",

@@ -83,14 +83,6 @@ def test_fewer_topic_levels_also_apply_to_a_busy_topic(sluice, client):
         publisher.publish("a/b/c/d", "x", qos=1)
 
 
-def test_conf_set_respects_nodes_of_an_older_version(cluster):
-    node = cluster("n1", config={"cluster": {"feature_level": 8}})
-    assert "effective now" in node.ctl("conf", "set", "mqtt.max_inflight", "5").stdout
-    for key, value in ("mqtt.max_packet_size", "2MB"), ("flapping_detect.enable", "true"):
-        assert "next start" in node.ctl("conf", "set", key, value).stdout
-    assert "upgrade all nodes" in node.ctl("conf", "set", "topic_metrics.door", "hall/door", check=False).stderr
-
-
 def test_flapping_detection_starts_at_once(sluice, client):
     node = serve(sluice)
     node.api.put(ZONE, {"flapping_detect": {"enable": True, "max_count": 2}})

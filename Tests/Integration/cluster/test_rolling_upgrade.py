@@ -10,7 +10,7 @@ import pytest
 from support import doctor
 from support.barrier import wait_until_settled
 from support.broker import Sluice, binary, merge
-from support.cluster import leader, status
+from support.cluster import join, leader, status
 from support.mqtt import Client, Closed, unique
 from support.replication import PERSISTENT, SHORT_LOG, UNLIMITED, Load, Site, leave_session, log_leader, publish, resume
 from support.rule_texts import webhook_rule
@@ -355,27 +355,6 @@ def test_an_action_keeps_its_backlog_and_its_pause(site, faulty_receiver):
         site.cores[0].ctl("actions", "resume", sink)
 
 
-def test_several_senders_follow_a_backlog_of_the_previous_release(site, faulty_receiver):
-    receiver, core = faulty_receiver(), site.cores[0]
-    with under_load(site, core, receiver) as load:
-        core.ask("sinks pause", "http:all")
-        for node in site.nodes:
-            load.wait_for_progress()
-            upgrade(node)
-            wait_until_ready(site)
-        rule = webhook_rule("all", "+/+/1", receiver.url, select="topic, payload", options="      senders: 3")
-        core.write_rules("all.yaml", rule)
-        core.ask("rules reload")
-        assert core.ask("sinks show", "http:all")["cluster_queued"] > 0
-        core.ask("sinks resume", "http:all")
-        wait_for(lambda: len(core.ask("sinks show", "http:all").get("senders", [])) == 3, 120, site.logs)
-        load.wait_for_progress()
-    rows = dict.fromkeys((request.json["topic"], int(request.json["payload"][:12])) for request in receiver.accepted)
-    for topic in {topic for topic, _ in rows}:
-        numbers = [number for other, number in rows if other == topic]
-        assert numbers == sorted(numbers), topic
-
-
 def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faulty_receiver):
     """Afterwards that release must not start: as the leader, it would repeat or lose the rows of filters."""
     core = site.cores[0]
@@ -398,6 +377,30 @@ def test_a_core_returns_to_the_previous_release_until_the_level_rises(site, faul
         use_current(core).start(60)
         wait_until_ready(site)
         load.wait_for_progress()
+
+
+def test_a_cluster_that_is_held_below_level_9_is_refused_until_the_key_is_removed(cluster):
+    hold = "SLUICE_CLUSTER__FEATURE_LEVEL"
+    held, old, upgraded = nodes = [use_previous(cluster(name, run=False)) for name in ("n1", "n2", "n3")]
+    held.environment[hold] = "8"
+    for node in nodes:
+        node.start()
+    for node in (old, upgraded):
+        join(node, held)
+    wait_for(lambda: all(len(status(node)["nodes"]) == 3 for node in nodes), what="the members")
+
+    new = cluster("n4")
+    refused = new.ctl("cluster", "join", old.mesh, check=False)
+    assert refused.returncode != 0 and "without cluster.feature_level" in refused.stderr
+    upgrade(upgraded)
+    upgraded.wait_for_output("0.5 in a cluster below feature level 9")
+    wait_for(lambda: "n1@127.0.0.1, n2@127.0.0.1" in status(upgraded).get("advice", ""), what=lambda: status(upgraded))
+
+    held.terminate()
+    del held.environment[hold]
+    held.start(60)
+    wait_for(lambda: status(upgraded)["feature_level"] == 9, 30, lambda: upgraded.output)
+    join(new, old)
 
 
 def test_doctor_checks_the_nodes_of_both_releases(cluster):

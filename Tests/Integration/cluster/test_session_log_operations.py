@@ -176,20 +176,19 @@ def greet(node, peer: str, level: int, max_level: int) -> int:
 
 
 def test_a_feature_level_below_the_oldest_supported_one_is_raised(cluster):
-    nodes = cores(cluster, "n1", "n2", config={"cluster": {"feature_level": 5}})
+    nodes = cores(cluster, "n1", "n2", config={"cluster": {"feature_level": 8}})
     nodes[0].wait_for_output("cluster.feature_level is below the oldest supported level")
-    wait_for(lambda: status(nodes[0])["feature_level"] == 7, what="the level of version 0.3")
+    wait_for(lambda: status(nodes[0])["feature_level"] == 9, what="the level of version 0.5")
 
 
-def test_a_member_of_version_0_3_is_refused_and_the_status_says_what_to_do(cluster):
+def test_a_member_of_version_0_4_is_refused_and_the_status_says_what_to_do(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     nodes[2].terminate()
-    # Version 0.4 is accepted even if cluster.feature_level holds it at the level of 0.3.
-    assert greet(nodes[0], name(nodes[2]), 7, max_level=8) == 0
-    assert greet(nodes[0], name(nodes[2]), 7, max_level=7) == VERSION_REFUSAL
-    remedy = "upgrade a cluster of 0.3 through 0.4, or stop all nodes and upgrade them at once"
+    assert greet(nodes[0], name(nodes[2]), 9, max_level=9) == 0
+    assert greet(nodes[0], name(nodes[2]), 8, max_level=8) == VERSION_REFUSAL
+    remedy = "first run 0.5 on all members, without cluster.feature_level; or stop all nodes and upgrade them at once"
     nodes[0].wait_for_output(remedy)
     advice = wait_for(lambda: status(nodes[0]).get("advice"), what="advice")
-    assert name(nodes[2]) in advice and "0.3 or older" in advice and remedy in advice
+    assert name(nodes[2]) in advice and "0.4 or older" in advice and remedy in advice
     nodes[2].start()
     wait_for(lambda: not status(nodes[0]).get("advice"), what="the end of the advice")

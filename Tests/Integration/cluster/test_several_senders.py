@@ -9,7 +9,7 @@ import pytest
 
 from support.api import brokers
 from support.broker import Refused, Sluice
-from support.cluster import KEEPING, TOLERANT, alarms, name, starter, status, wait_for_nodes
+from support.cluster import KEEPING, TOLERANT, alarms, name, starter, wait_for_nodes
 from support.mqtt import PUBACK, Client, unique
 from support.replication import log_leader, logs
 from support.state import hook, rule_text
@@ -411,28 +411,6 @@ def test_a_full_buffer_blocks_the_publishers_on_all_nodes(nodes, webhook, client
     for publisher in publishers:
         publisher.reply(PUBACK, 1000)
     action.check_delivery()
-
-
-def test_a_cluster_at_the_level_of_0_3_has_one_sender_until_the_level_rises(cluster, faulty_receiver):
-    nodes = start_cores(cluster, {"cluster": {"feature_level": 7}})
-    action = Webhook(nodes, faulty_receiver).wait_for_senders(1)
-    action.publish(make_rows(range(2)))
-    action.check_delivery()
-    holds_for(lambda: len(action.show("senders")[0]) == 1, 2, "one sender")
-    assert len(action.senders()) == 1 and status(nodes[0])["feature_level"] == 7
-
-    action.pause()
-    action.publish(make_rows(range(2, 4)))
-    nodes[0].terminate()
-    nodes[0].config.write_text(nodes[0].config.read_text().replace("feature_level: 7", ""))
-    nodes[0].start(60)
-    wait_for_nodes(nodes, 3)
-    action.resume()
-    action.check_delivery()
-    action.wait_for_senders(3)
-    action.publish(make_rows(range(4, 6)))
-    action.check_delivery()
-    assert action.senders() == CORES
 
 
 @pytest.mark.parametrize("senders", [0, 8, -1, 1.5, "all", True, [2]])

@@ -190,29 +190,3 @@ def test_a_lone_node_brings_its_secrets_into_a_cluster_and_its_backup(sluice, cl
     survivor = restored(second, lambda: serve(cluster, "n2", config=KEEPING))
     survivor.ctl("cluster", "recover", "--keep", name(survivor))
     sends(survivor.start(), "recovered")
-
-
-def test_a_cluster_below_level_9_takes_neither_secrets_nor_their_references(cluster):
-    node = serve(cluster, "n1", config={"cluster": {"feature_level": 8}})
-    assert "Next: upgrade all nodes" in set_secret(node, "TOKEN", OLD, code=5)
-    reply = node.api.request("POST", "webhooks", {"name": "a", "topics": ["t"], "url": "${secret:URL:-http://127.0.0.1:1}"})
-    assert reply.status == 400 and "feature level 9" in reply.value["message"]
-
-
-def test_a_member_that_returns_at_level_8_stops_no_action_of_the_others(cluster, faulty_receiver):
-    receiver = faulty_receiver()
-    core = serve(cluster, "n1", rules={"crm.yaml": RULES})
-    set_secret(core, "URL", receiver.url)
-    set_secret(core, "TOKEN", OLD)
-    held = cluster("n2")
-    third = cluster("n3")
-    for node in (held, third):
-        join(node, core)
-    wait_for_nodes([core, held, third], 3)
-    held.terminate()
-    held.environment["SLUICE_CLUSTER__FEATURE_LEVEL"] = "8"
-    held.launch()
-    wait_for(lambda: "version has changed" in core.output + third.output, 20, lambda: held.output)
-    set_secret(core, "TOKEN", NEW)
-    core.api.publish("t", "x", qos=1)
-    wait_for(lambda: delivered(receiver) == {("x", f"Bearer {NEW}")}, 20, lambda: str(alarms(core)))

@@ -225,7 +225,7 @@ def test_a_node_that_is_open_to_the_network(sluice, network):
         node.settings,
         {
             "node": {"cookie": f"${{file:{cookie}}}"},
-            "cluster": {"listen": f"203.0.113.1:{free_port()}", "feature_level": 7},
+            "cluster": {"listen": f"203.0.113.1:{free_port()}", "feature_level": 9},
             "authentication": LOGIN,
             "dashboard": {"listeners": {"http": anywhere(), "https": anywhere(ssl_options=files("expired"))}},
             "listeners": {

@@ -7,7 +7,6 @@ import pytest
 from support import archive
 from support.api import brokers, serve
 from support.broker import run_sluice
-from support.cluster import join, rule_ids, wait_for_nodes
 from support.mqtt import unique
 from support.waiting import wait_for
 
@@ -124,34 +123,6 @@ def test_an_export_keeps_the_version_of_each_rule(sluice, tmp_path):
     for name in ("a2", "b1", "c1", "c2", "api1", "api2"):
         shown = json.loads(run_sluice("rules", "explain", name, "--from", str(tmp_path), "--json").stdout)
         assert shown["version"] == int(name[-1]), name
-
-
-def test_a_cluster_refuses_version_2_until_all_nodes_know_it(cluster, client, tmp_path):
-    old = cluster("n1", config={"cluster": {"feature_level": 8}})
-    text = json.dumps({"version": 2, "rules": {"r": {"sql": SQL.format("t"), "actions": REPUBLISH}}})
-    new = serve(cluster, "n2", rules={"r.yaml": text})
-    join(new, old)
-    wait_for_nodes([old, new], 2)
-    reason = "version 2 needs feature level 9, which n1@127.0.0.1 does not have"
-    (tmp_path / "r.yaml").write_text(text)
-    for result in (
-        new.ctl("rules", "reload", check=False),
-        run_sluice("rules", "apply", str(tmp_path), "--config", str(new.config), check=False, env=new.environment),
-    ):
-        assert result.returncode != 0 and reason in result.stdout + result.stderr
-    assert reason in new.api.post("rules", {"id": "made", "version": 2, "sql": SQL.format("t")}, 400)["message"]
-    assert reason in new.api.post("archive/query", {"where": "true", "version": 2}, 409)["message"]
-    assert (new.api.get("overview")["rule_version"], rule_ids(old)) == (1, [])
-
-    old.terminate()
-    old.environment["SLUICE_CLUSTER__FEATURE_LEVEL"] = "9"
-    old.start()
-    wait_for(lambda: new.api.get("overview")["rule_version"] == 2)
-    wait_for(lambda: new.ctl("rules", "reload", check=False).returncode == 0 and rule_ids(old) == ["r"])
-    listener = client(old)
-    listener.subscribe("out")
-    listener.publish("t", '{"a": 1}')
-    assert json.loads(listener.message().payload) == ROWS[2]
 
 
 def test_replays_and_backfills_use_the_version_of_their_rule(node, client):
