@@ -49,7 +49,7 @@ struct MetaSnapshot: Equatable {
             table.write(to: &writer)
             chunks.append(Self.chunk(.table, writer.bytes))
         }
-        // An empty chunk is left out, as in version 0.4.
+        // An empty chunk is left out.
         if !state.departures.isEmpty || !state.recoveries.isEmpty { chunks.append(Self.chunk(.intents, intents())) }
         var writer = MetaWriter()
         writer.list(answers) { writer, entry in

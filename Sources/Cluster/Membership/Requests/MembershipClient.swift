@@ -92,9 +92,11 @@ struct MembershipClient: Sendable {
             }
             redirections += 1
             guard redirections < Self.maxRedirections else { return reply }
-            if !context.mesh.peers.contains(where: { $0.name.text == name }), !address.isEmpty {
-                // A failure shows in the call that follows.
-                _ = context.calls.connect(address)
+            // Any other failure to connect shows in the call that follows.
+            if !context.mesh.peers.contains(where: { $0.name.text == name }), !address.isEmpty,
+                case .failure(.refused(MeshRefusal.version.explanation)) = context.calls.connect(address)
+            {
+                return .failed(.isTooOld)
             }
             next = NodeName(name)
         }
@@ -110,4 +112,9 @@ struct MembershipClient: Sendable {
             }
         }
     }
+}
+
+extension MetaFailure {
+    /// The cluster that this node wants to join has a member below ``ClusterFeatures/oldestSupported``.
+    static let isTooOld = refused(reason: MeshRefusal.version.explanation, next: MeshRefusal.version.remedy)
 }

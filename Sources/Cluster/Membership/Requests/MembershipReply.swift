@@ -115,8 +115,8 @@ package enum MembershipReply: Sendable, Equatable {
                     notes: try reader.list(limit: 64) { reader throws(MetaFormatError) in try reader.text() },
                     missing: try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
                         try reader.text(limit: 256)
-                    }, standing: reader.remaining == 0 ? .open : Standing(rawValue: try reader.byte()) ?? .withdrawn,
-                    recoveries: reader.remaining == 0 ? [] : try reader.recoveries()))
+                    }, standing: Standing(rawValue: try reader.byte()) ?? .withdrawn,
+                    recoveries: try reader.recoveries()))
         case 1: self = .leader(name: try reader.text(limit: 256), address: try reader.text(limit: 512))
         default:
             let (reason, next) = (try reader.text(limit: 65_536), try reader.text(limit: 65_536))

@@ -36,9 +36,7 @@ struct ClusterJoiner: Sendable {
                 reason: "the leader that \(contact.name) knows is no longer in its cluster",
                 next: "repeat the command in a few seconds")
         }
-        guard offer.members.allSatisfy({ $0.featureLevel >= ClusterFeatures.oldestSupported }) else {
-            throw .refused(reason: MeshRefusal.version.explanation, next: MeshRefusal.version.remedy)
-        }
+        guard offer.members.allSatisfy({ $0.featureLevel >= ClusterFeatures.oldestSupported }) else { throw .isTooOld }
         // Seconds may have passed since discovery asked that node.
         guard !isDiscovered || offer.standing == .open else {
             throw .refused(

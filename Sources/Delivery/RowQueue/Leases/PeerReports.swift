@@ -33,8 +33,7 @@ struct QueueReport: Equatable {
     var ownRemoved: [String: Int] = [:]
     /// See ``SharedRowLog/Conditions/catchingUp``.
     var isCatchingUp = false
-    /// It is stopping, and the other cores are no majority, so all nodes are to stop sending replicated rows. Version 0.4
-    /// neither sends nor reads this, or the next.
+    /// It is stopping, and the other cores are no majority, so all nodes are to stop sending replicated rows.
     var endsQuorum = false
     /// Which rules or actions it cannot run, and why; empty if it runs all.
     var incompleteRules = ""
