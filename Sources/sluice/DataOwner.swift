@@ -1,3 +1,4 @@
+import Buffers
 import Control
 import Glibc
 
@@ -25,7 +26,7 @@ struct DataOwner {
             let folder = Self.openDirectory(path, holding: lock)
         else { return nil }
         close(folder)
-        let absolute = HostFile.resolved(path)
+        let absolute = realPath(path)
         self.path = absolute ?? path
         self.lock = lock
         user = status.st_uid

@@ -54,7 +54,7 @@ final class ClientSystemEvents {
                 ("topic", text(subscription.filter)),
                 (
                     "subopts",
-                    object([
+                    StoredValue(pairs: [
                         ("qos", .integer(Int(options.qos))), ("nl", .integer(options.noLocal ? 1 : 0)),
                         ("rap", .integer(options.retainAsPublished ? 1 : 0)),
                         ("rh", .integer(Int(options.retainHandling))),
@@ -90,18 +90,12 @@ final class ClientSystemEvents {
         do throws(EvaluationError) {
             let arena = rules.context.arena
             arena.reset()
-            try JSON.append(object(common + members).value(in: arena), to: payload)
+            try JSON.append(StoredValue(pairs: common + members).value(in: arena), to: payload)
         } catch {
             return context.logger.error(
                 "A system message is too large to be published.", metadata: ["client.id": "\(clientID.bounded)"])
         }
         withExtendedLifetime(payload) { order.publish(event, of: clientID, payload: payload.bytes, epoch: epoch) }
-    }
-
-    private func object(_ members: Members) -> StoredValue {
-        .object(
-            members.map { StoredMember(key: Array($0.name.utf8), value: $0.value) }
-                .sorted { $0.key.lexicographicallyPrecedes($1.key) })
     }
 
     private func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }

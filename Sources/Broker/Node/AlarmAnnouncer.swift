@@ -47,30 +47,23 @@ struct AlarmAnnouncer {
 
     /// With EMQX's names and units: microseconds, and `infinity` for an end that has not come.
     private var json: StoredValue {
-        .object(
-            members([
-                "name": .string(Array(alarm.name.utf8)), "details": storedDetails,
-                "message": .string(Array(alarm.message.utf8)),
-                "activate_at": .integer(Int(alarm.activatedAt)),
-                "deactivate_at": alarm.deactivatedAt.map { .integer(Int($0)) } ?? .string(Array("infinity".utf8)),
-                "activated": .boolean(alarm.isActive),
-            ]))
+        StoredValue(members: [
+            "name": .string(Array(alarm.name.utf8)), "details": storedDetails,
+            "message": .string(Array(alarm.message.utf8)),
+            "activate_at": .integer(Int(alarm.activatedAt)),
+            "deactivate_at": alarm.deactivatedAt.map { .integer(Int($0)) } ?? .string(Array("infinity".utf8)),
+            "activated": .boolean(alarm.isActive),
+        ])
     }
 
     private var storedDetails: StoredValue {
-        .object(
-            members(
-                alarm.details.mapValues { detail in
-                    switch detail {
-                    case .text(let text): .string(Array(text.utf8))
-                    case .integer(let number): .integer(number)
-                    case .list(let texts): .array(texts.map { .string(Array($0.utf8)) })
-                    }
-                }))
-    }
-
-    private func members(_ values: [String: StoredValue]) -> [StoredMember] {
-        values.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
-            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        StoredValue(
+            members: alarm.details.mapValues { detail in
+                switch detail {
+                case .text(let text): .string(Array(text.utf8))
+                case .integer(let number): .integer(number)
+                case .list(let texts): .array(texts.map { .string(Array($0.utf8)) })
+                }
+            })
     }
 }

@@ -179,7 +179,7 @@ package final class PostgreSQLDialer {
         while addresses.isEmpty, !hosts.isEmpty {
             let host = hosts.removeFirst()
             do {
-                let found = try Self.addresses(of: host)
+                let found = try host.resolve { PostgreSQLError(.connection, $0) }.map { Address(server: host, ip: $0) }
                 addresses = found.filter { $0 == preferred } + found.filter { $0 != preferred }
                 needsWritable = needsWritable || found.count > 1
             } catch {
@@ -191,27 +191,5 @@ package final class PostgreSQLDialer {
             needsWritable = false
         }
         return addresses.isEmpty ? nil : addresses.removeFirst()
-    }
-
-    private static func addresses(of server: ServerAddress) throws(PostgreSQLError) -> [Address] {
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var list: UnsafeMutablePointer<addrinfo>?
-        let status = getaddrinfo(server.host, nil, &hints, &list)
-        func failure(_ status: Int32) -> PostgreSQLError {
-            PostgreSQLError(.connection, "cannot resolve \(server.host): \(String(cString: gai_strerror(status)))")
-        }
-        guard status == 0, let list else { throw failure(status) }
-        defer { freeaddrinfo(list) }
-        var found: [Address] = []
-        for entry in sequence(first: list.pointee, next: { $0.ai_next?.pointee }) {
-            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-            let status = getnameinfo(
-                entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
-            guard status == 0 else { throw failure(status) }
-            let ip = String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-            if !found.contains(where: { $0.ip == ip }) { found.append(Address(server: server, ip: ip)) }
-        }
-        return found
     }
 }

@@ -16,15 +16,7 @@ package struct PostgreSQLServer: Sendable {
 
     package static let hostsDoc = "The host, and the port unless it is 5432. Of several, the writable one is used."
 
-    /// Hosts in a list or separated by commas. The value has the second form.
-    package static var hostsType: FieldType<String> {
-        let line = FieldType<String>.scalar("a host or host:port, or several") { text, _ in
-            hosts(text) == nil ? nil : text
-        }
-        let lines = FieldType<[String]>.list(line).limited("at least one host") { !$0.isEmpty }
-        return FieldType(line.expectation) { node, context in lines.read(node, &context)?.joined(separator: ",") }
-            .shaped(lines.shape)
-    }
+    package static var hostsType: FieldType<String> { .hosts("a host or host:port, or several", defaultPort: 5432) }
 
     /// - Parameter hosts: a value of ``hostsType``.
     package init(hosts: String, database: String, username: String, password: SecretString?, tls: ClientTLSSettings) {
@@ -57,11 +49,7 @@ package struct PostgreSQLServer: Sendable {
         return stat(keyFile, &status) == 0 && status.st_mode & (status.st_uid == 0 ? 0o037 : 0o077) != 0
     }
 
-    private static func hosts(_ text: String) -> [ServerAddress]? {
-        let parts = text.split(separator: #/\s*,\s*/#, omittingEmptySubsequences: false)
-        let hosts = parts.compactMap { ServerAddress(String($0), defaultPort: 5432) }
-        return hosts.count == parts.count ? hosts : nil
-    }
+    private static func hosts(_ text: String) -> [ServerAddress]? { ServerAddress.list(text, defaultPort: 5432) }
 
     /// Begins a connection, which `PQconnectPoll` continues. The host's name is for the check of its certificate.
     func startConnection(to address: PostgreSQLDialer.Address, needsWritable: Bool) throws(PostgreSQLError)

@@ -10,7 +10,8 @@ package enum RedisFields {
         doc: "For a single server: the host, and the port unless it is 6379."
     ).with(.plain, .destination, .prominent).only(when: type, is: "single")
     package static let servers = Field(
-        "servers", hostsType, doc: "For Sentinel: each sentinel's host:port, in a list or separated by commas."
+        "servers", .hosts("host:port, or several", defaultPort: 6379),
+        doc: "For Sentinel: each sentinel's host:port, in a list or separated by commas."
     ).with(.plain, .destination, .prominent).only(when: type, is: "sentinel")
     package static let sentinel = Field("sentinel", .nonEmptyString, doc: "For Sentinel: the name of the primary.")
         .with(.plain, .destination, .prominent).only(when: type, is: "sentinel")
@@ -52,19 +53,7 @@ package enum RedisFields {
     }
 
     /// As in EMQX, the default port is 6379 for sentinels too.
-    static func hosts(_ text: String) -> [ServerAddress]? {
-        let parts = text.split(separator: #/\s*,\s*/#, omittingEmptySubsequences: false)
-        let hosts = parts.compactMap { ServerAddress(String($0), defaultPort: 6379) }
-        return hosts.count == parts.count ? hosts : nil
-    }
-
-    /// Hosts in a list or separated by commas. The value has the second form.
-    private static var hostsType: FieldType<String> {
-        let line = FieldType<String>.scalar("host:port, or several") { text, _ in hosts(text) == nil ? nil : text }
-        let lines = FieldType<[String]>.list(line).limited("at least one host") { !$0.isEmpty }
-        return FieldType(line.expectation) { node, context in lines.read(node, &context)?.joined(separator: ",") }
-            .shaped(lines.shape)
-    }
+    static func hosts(_ text: String) -> [ServerAddress]? { ServerAddress.list(text, defaultPort: 6379) }
 
     private static var kindType: FieldType<String> {
         let choice = FieldType<String>.choice("single", "sentinel")

@@ -32,9 +32,12 @@ package struct StoredMember: Hashable, Sendable {
 
 extension StoredValue {
     /// An object whose members are sorted by their keys' bytes.
-    package init(members: [String: StoredValue]) {
+    package init(members: [String: StoredValue]) { self.init(pairs: members.map { ($0, $1) }) }
+
+    /// An object whose members are sorted by their keys' bytes. A key may repeat.
+    package init(pairs: [(String, StoredValue)]) {
         self = .object(
-            members.map { StoredMember(key: Array($0.key.utf8), value: $0.value) }
+            pairs.map { StoredMember(key: Array($0.utf8), value: $1) }
                 .sorted { $0.key.lexicographicallyPrecedes($1.key) })
     }
 

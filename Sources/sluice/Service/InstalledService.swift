@@ -14,7 +14,7 @@ enum InstalledService {
     static var exists: Bool { access(configurationFile, F_OK) == 0 || errno == EACCES }
 
     static func isConfigured(by file: String) -> Bool {
-        file == configurationFile || HostFile.resolved(file).map { $0 == HostFile.resolved(configurationFile) } == true
+        file == configurationFile || realPath(file).map { $0 == realPath(configurationFile) } == true
     }
 
     /// This process's environment, with the service's variables over it if the file is the service's configuration.
@@ -26,7 +26,7 @@ enum InstalledService {
 
     /// The same for rule files, of which one in the service's folder is enough.
     static func environment(ofRules paths: [String]) -> Environment {
-        let own = (HostFile.resolved(folder) ?? folder) + "/"
+        let own = (realPath(folder) ?? folder) + "/"
         let isOwn = paths.contains { (URL(fileURLWithPath: $0).standardized.path + "/").hasPrefix(own) }
         return isOwn ? environment(warns: true) : .process()
     }

@@ -73,13 +73,6 @@ package enum HostFile {
         access(path, R_OK) != 0 && (errno == EACCES || path.hasPrefix("/run/credentials/"))
     }
 
-    /// Absolute and without links; nil if it does not exist.
-    package static func resolved(_ path: String) -> String? {
-        guard let real = realpath(path, nil) else { return nil }
-        defer { free(real) }
-        return String(cString: real)
-    }
-
     /// The folders above an absolute path, the nearest first.
     package static func parents(of path: String) -> [String] {
         let parts = path.split(separator: "/")

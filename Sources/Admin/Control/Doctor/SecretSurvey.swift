@@ -1,4 +1,5 @@
 import Access
+import Buffers
 import ConfigSchema
 import Glibc
 import NodeConfig
@@ -30,7 +31,7 @@ struct SecretSurvey {
 
     /// Those that any user can reach and open, by path.
     func openFiles(isInNode: Bool) -> [DoctorFacts.OpenSecret] {
-        Set(paths.compactMap(HostFile.resolved)).sorted().compactMap { path in
+        Set(paths.compactMap(realPath)).sorted().compactMap { path in
             guard let status = Self.status(path), status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o006 != 0,
                 HostFile.parents(of: path).allSatisfy({ (Self.status($0)?.st_mode ?? 0) & 0o001 != 0 })
             else { return nil }

@@ -13,7 +13,7 @@ package enum FileReplacement {
     ///
     /// - Parameter old: the text that the file must still hold; nil skips that check.
     package static func write(_ bytes: [UInt8], to path: String, replacing old: [UInt8]? = nil) throws(Failure) {
-        let target = resolved(path)
+        let target = realPath(path) ?? path
         var bytes = bytes
         if let old {
             let current = FileReading.bytes(ofFile: target) ?? []
@@ -39,12 +39,6 @@ package enum FileReplacement {
         guard bytes.withUnsafeBytes({ WholeFile.write($0, to: descriptor) }) else {
             throw failure("\(path) cannot be written")
         }
-    }
-
-    private static func resolved(_ path: String) -> String {
-        guard let real = realpath(path, nil) else { return path }
-        defer { free(real) }
-        return String(cString: real)
     }
 
     private static func failure(_ text: String) -> Failure {

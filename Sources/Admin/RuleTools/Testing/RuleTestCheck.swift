@@ -177,20 +177,15 @@ struct RuleTestCheck {
 
     // MARK: Effects as values
 
-    private static func object(_ members: [(String, StoredValue)]) -> StoredValue {
-        .object(
-            members.map { StoredMember(key: Array($0.0.utf8), value: $0.1) }.sorted {
-                $0.key.lexicographicallyPrecedes($1.key)
-            })
-    }
-
     private static func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }
 
     static func value(_ request: RuleTrialResult.Request) -> StoredValue {
-        if let record = request.record { return object([("action", text(request.action))] + record.map { ($0, $1) }) }
-        return object([
+        if let record = request.record {
+            return StoredValue(pairs: [("action", text(request.action))] + record.map { ($0, $1) })
+        }
+        return StoredValue(pairs: [
             ("action", text(request.action)), ("method", text(request.method)), ("url", text(request.url)),
-            ("headers", object(request.headers.map { ($0.name, text($0.value)) })),
+            ("headers", StoredValue(pairs: request.headers.map { ($0.name, text($0.value)) })),
             ("body", request.body.map { .string($0) } ?? .null),
         ])
     }
@@ -199,14 +194,14 @@ struct RuleTestCheck {
         let properties = message.userProperties.map {
             (String(decoding: $0.name, as: UTF8.self), StoredValue.string($0.value))
         }
-        return object([
+        return StoredValue(pairs: [
             ("topic", .string(message.topic)), ("payload", .string(message.payload)), ("qos", .integer(message.qos)),
-            ("retain", .boolean(message.retain)), ("user_properties", object(properties)),
+            ("retain", .boolean(message.retain)), ("user_properties", StoredValue(pairs: properties)),
         ])
     }
 
     static func value(_ line: RuleTrialResult.Line) -> StoredValue {
-        object([
+        StoredValue(pairs: [
             ("action", text(line.action)), ("path", text(line.path)), ("text", .string(line.text)),
             ("json", .string(line.text)),
         ])

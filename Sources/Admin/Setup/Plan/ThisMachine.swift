@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import Glibc
 
@@ -8,12 +9,12 @@ enum ThisMachine {
     /// The path by which this program is started: the tarball's launcher, an installation's link in `bin`, or the file.
     static func program() throws -> String {
         if let launcher { return launcher }
-        guard let file = resolved("/proc/self/exe") else {
+        guard let file = realPath("/proc/self/exe") else {
             throw SetupError.usage("Cannot find this program's path without /proc. Name it with --program.")
         }
         let installed = "/lib/sluice/sluice"
         let link = file.dropLast(installed.count) + "/bin/sluice"
-        return file.hasSuffix(installed) && resolved(String(link)) == file ? String(link) : file
+        return file.hasSuffix(installed) && realPath(String(link)) == file ? String(link) : file
     }
 
     /// The unpacked tarball from which this program runs, if a service cannot see it there.
@@ -30,13 +31,6 @@ enum ThisMachine {
 
     private static var launcher: String? {
         getenv("_SLUICE_COMMAND").flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
-    }
-
-    /// The absolute path without links; nil if there is no such file.
-    static func resolved(_ path: String) -> String? {
-        guard let result = realpath(path, nil) else { return nil }
-        defer { free(result) }
-        return String(cString: result)
     }
 
     /// The addresses of its interfaces, IPv4 first, then its name. Without loopback and link-local addresses.

@@ -41,7 +41,7 @@ final class SetupFolder {
 
     deinit { if lock >= 0 { close(lock) } }
 
-    var absolutePath: String { path.hasPrefix("/") ? path : "\(ThisMachine.resolved(".") ?? ".")/\(path)" }
+    var absolutePath: String { path.hasPrefix("/") ? path : "\(realPath(".") ?? ".")/\(path)" }
 
     /// For a folder that does not exist yet, whether it will.
     var belongsToRoot: Bool {

@@ -71,9 +71,8 @@ package struct ServiceSandbox: Sendable {
         let parts = path.split(separator: "/")
         for count in (0...parts.count).reversed() {
             let start = (path.hasPrefix("/") ? "/" : "./") + parts[..<count].joined(separator: "/")
-            guard let real = realpath(start, nil) else { continue }
-            defer { free(real) }
-            return "/" + (String(cString: real).split(separator: "/") + parts[count...]).joined(separator: "/")
+            guard let real = realPath(start) else { continue }
+            return "/" + (real.split(separator: "/") + parts[count...]).joined(separator: "/")
         }
         return path
     }

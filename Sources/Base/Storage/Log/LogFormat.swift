@@ -48,13 +48,13 @@ package enum LogFormat {
 
     static func header(segment: UInt32, firstSequence: UInt64, salt: UInt64) -> OutputBuffer {
         let buffer = OutputBuffer(capacity: headerBytes)
-        buffer.append(raw: magic)
-        buffer.append(raw: version)
-        buffer.append(raw: segment)
-        buffer.append(raw: firstSequence)
-        buffer.append(raw: salt)
+        buffer.append(littleEndian: magic)
+        buffer.append(littleEndian: version)
+        buffer.append(littleEndian: segment)
+        buffer.append(littleEndian: firstSequence)
+        buffer.append(littleEndian: salt)
         while buffer.count < headerBytes - 4 { buffer.append(0) }
-        buffer.append(raw: sluice_crc32c(0, buffer.bytes.baseAddress, buffer.count))
+        buffer.append(littleEndian: sluice_crc32c(0, buffer.bytes.baseAddress, buffer.count))
         return buffer
     }
 
@@ -97,13 +97,6 @@ extension UnsafeRawBufferPointer {
 }
 
 extension OutputBuffer {
-    @inline(__always)
-    func append<T: FixedWidthInteger & BitwiseCopyable>(raw value: T) {
-        reserve(MemoryLayout<T>.size)
-        writePointer.storeBytes(of: value.littleEndian, as: T.self)
-        advance(MemoryLayout<T>.size)
-    }
-
     /// Overwrites what was appended at `offset`.
     @inline(__always)
     package func patch<T: FixedWidthInteger & BitwiseCopyable>(_ offset: Int, _ value: T) {

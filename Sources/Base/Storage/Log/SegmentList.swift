@@ -73,10 +73,10 @@ final class SegmentList: Sendable {
     /// - Returns: whether the file names nothing else.
     private func write(_ numbers: Set<UInt32>) -> Bool {
         let buffer = OutputBuffer(capacity: Self.headBytes + 4 * numbers.count + 4)
-        buffer.append(raw: Self.magic)
-        buffer.append(raw: UInt32(numbers.count))
-        for number in numbers.sorted() { buffer.append(raw: number) }
-        buffer.append(raw: sluice_crc32c(0, buffer.bytes.baseAddress, buffer.count))
+        buffer.append(littleEndian: Self.magic)
+        buffer.append(littleEndian: UInt32(numbers.count))
+        for number in numbers.sorted() { buffer.append(littleEndian: number) }
+        buffer.append(littleEndian: sluice_crc32c(0, buffer.bytes.baseAddress, buffer.count))
         var offset = 0
         while !buffer.isEmpty {
             let bytes = buffer.bytes

@@ -56,29 +56,29 @@ struct SnapshotWriter {
     func close() { files.close(descriptor) }
 
     mutating func header(_ end: (location: LogLocation, sequence: UInt64), highestQueueID: UInt64) {
-        buffer.append(raw: Snapshot.magic)
-        buffer.append(raw: Snapshot.version)
-        buffer.append(raw: UInt32(0))
-        buffer.append(raw: end.location.rawValue)
-        buffer.append(raw: end.sequence)
-        buffer.append(raw: highestQueueID)
+        buffer.append(littleEndian: Snapshot.magic)
+        buffer.append(littleEndian: Snapshot.version)
+        buffer.append(littleEndian: UInt32(0))
+        buffer.append(littleEndian: end.location.rawValue)
+        buffer.append(littleEndian: end.sequence)
+        buffer.append(littleEndian: highestQueueID)
     }
 
     mutating func segment(_ segment: Segment) {
         buffer.append(Snapshot.segmentTag)
-        buffer.append(raw: segment.number)
-        buffer.append(raw: UInt64(segment.control))
+        buffer.append(littleEndian: segment.number)
+        buffer.append(littleEndian: UInt64(segment.control))
     }
 
     mutating func queue(_ queue: QueueCopy) throws(StorageError) {
         buffer.append(Snapshot.queueTag)
-        buffer.append(raw: queue.id)
-        buffer.append(raw: queue.committed)
-        buffer.append(raw: queue.record.rawValue)
-        buffer.append(raw: UInt32(queue.recordSize))
-        buffer.append(raw: UInt32(queue.name.count))
+        buffer.append(littleEndian: queue.id)
+        buffer.append(littleEndian: queue.committed)
+        buffer.append(littleEndian: queue.record.rawValue)
+        buffer.append(littleEndian: UInt32(queue.recordSize))
+        buffer.append(littleEndian: UInt32(queue.name.count))
         buffer.append(queue.name)
-        buffer.append(raw: UInt32(queue.entries.count))
+        buffer.append(littleEndian: UInt32(queue.entries.count))
         var next: UInt64? = 0
         while let start = next.take() {
             queue.entries.forEach(from: start) { position, entry in
@@ -86,10 +86,10 @@ struct SnapshotWriter {
                     next = position
                     return false
                 }
-                buffer.append(raw: position)
-                buffer.append(raw: entry.place)
-                buffer.append(raw: entry.length)
-                buffer.append(raw: entry.note)
+                buffer.append(littleEndian: position)
+                buffer.append(littleEndian: entry.place)
+                buffer.append(littleEndian: entry.length)
+                buffer.append(littleEndian: entry.note)
                 return true
             }
             if isFull { try write() }
@@ -98,10 +98,10 @@ struct SnapshotWriter {
 
     mutating func entry(_ key: TableKey, _ entry: TableEntry) throws(StorageError) {
         buffer.append(Snapshot.tableTag)
-        buffer.append(raw: key.table)
-        buffer.append(raw: entry.location.rawValue)
-        buffer.append(raw: entry.size)
-        buffer.append(raw: UInt32(key.bytes.count))
+        buffer.append(littleEndian: key.table)
+        buffer.append(littleEndian: entry.location.rawValue)
+        buffer.append(littleEndian: entry.size)
+        buffer.append(littleEndian: UInt32(key.bytes.count))
         buffer.append(key.bytes)
         if isFull { try write() }
     }
@@ -130,7 +130,7 @@ struct SnapshotWriter {
     mutating func finish(directory: String) throws(StorageError) {
         buffer.append(Snapshot.endTag)
         try write()
-        buffer.append(raw: crc)
+        buffer.append(littleEndian: crc)
         try writeBuffer()
         try check("fdatasync", files.sync(descriptor))
         try check("rename", files.rename(path, to: directory + "/" + Snapshot.fileName))

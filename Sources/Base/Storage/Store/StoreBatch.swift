@@ -100,9 +100,9 @@ package final class StoreBatch {
     @inline(__always)
     func appendTarget(_ target: Target) {
         targets.append(target)
-        log.buffer.append(raw: target.queue.id)
-        log.buffer.append(raw: target.position)
-        log.buffer.append(raw: target.note)
+        log.buffer.append(littleEndian: target.queue.id)
+        log.buffer.append(littleEndian: target.position)
+        log.buffer.append(littleEndian: target.note)
     }
 
     /// A message without a target is not stored.
@@ -155,9 +155,9 @@ package final class StoreBatch {
         guard let queue = removedFrom else { return }
         removedFrom = nil
         log.begin(StoreRecord.remove)
-        log.buffer.append(raw: queue.id)
-        log.buffer.append(raw: removed.lowerBound)
-        log.buffer.append(raw: removed.upperBound)
+        log.buffer.append(littleEndian: queue.id)
+        log.buffer.append(littleEndian: removed.lowerBound)
+        log.buffer.append(littleEndian: removed.upperBound)
         operations.append(.remove(queue, removed, size: log.end()))
     }
 
@@ -189,10 +189,10 @@ package final class StoreBatch {
     }
 
     private func appendQueue(_ queue: StoredQueue, _ metadata: Bytes, next: UInt64) {
-        log.buffer.append(raw: queue.id)
-        log.buffer.append(raw: next)
-        log.buffer.append(raw: UInt32(queue.name.count))
-        log.buffer.append(raw: UInt32(metadata.count))
+        log.buffer.append(littleEndian: queue.id)
+        log.buffer.append(littleEndian: next)
+        log.buffer.append(littleEndian: UInt32(queue.name.count))
+        log.buffer.append(littleEndian: UInt32(metadata.count))
         log.buffer.append(queue.name)
         log.buffer.append(metadata)
     }
@@ -200,7 +200,7 @@ package final class StoreBatch {
     /// Ends a queue with all that is in it. The handle is not to be used again.
     package func drop(_ queue: StoredQueue) {
         begin(StoreRecord.drop)
-        log.buffer.append(raw: queue.id)
+        log.buffer.append(littleEndian: queue.id)
         operations.append(.drop(queue, size: log.end()))
     }
 
@@ -242,8 +242,8 @@ package final class StoreBatch {
     }
 
     private func appendKey(_ key: Bytes, _ table: UInt32) {
-        log.buffer.append(raw: table)
-        log.buffer.append(raw: UInt32(key.count))
+        log.buffer.append(littleEndian: table)
+        log.buffer.append(littleEndian: UInt32(key.count))
         log.buffer.append(key)
     }
 
@@ -256,24 +256,24 @@ package final class StoreBatch {
         let end = queue.committed
         let first = queue.entries.first ?? end
         begin(StoreRecord.removedState)
-        log.buffer.append(raw: queue.id)
-        log.buffer.append(raw: end)
-        log.buffer.append(raw: first)
+        log.buffer.append(littleEndian: queue.id)
+        log.buffer.append(littleEndian: end)
+        log.buffer.append(littleEndian: first)
         var position = max(start, first)
         for _ in 0..<Self.maxGapsPerRecord {
             guard position < end, let gap = queue.entries.firstVacant(in: position..<end) else {
                 return (log.end(), nil)
             }
             position = queue.entries.first(from: gap) ?? end
-            log.buffer.append(raw: gap)
-            log.buffer.append(raw: position)
+            log.buffer.append(littleEndian: gap)
+            log.buffer.append(littleEndian: position)
         }
         return (log.end(), position)
     }
 
     func appendDrop(of id: UInt64) -> Int {
         begin(StoreRecord.drop)
-        log.buffer.append(raw: id)
+        log.buffer.append(littleEndian: id)
         return log.end()
     }
 

@@ -1,3 +1,4 @@
+import Buffers
 import Control
 import FoundationEssentials
 import Glibc
@@ -26,7 +27,7 @@ enum PermissionProbe {
         let hasForeignData = foreign.count > 1 && access(directory + "/sluice.lock", F_OK) != 0 && errno == ENOENT
         return asRealUser(user, group, groups) {
             let files = named.filter { isDenied($0, R_OK) }.map { path in
-                let folders = HostFile.parents(of: path) + HostFile.parents(of: HostFile.resolved(path) ?? path)
+                let folders = HostFile.parents(of: path) + HostFile.parents(of: realPath(path) ?? path)
                 return Evidence.Denials.File(path: path, folder: folders.last { isDenied($0, X_OK) })
             }
             return Evidence.Denials(
@@ -40,7 +41,7 @@ enum PermissionProbe {
 
     /// With the directory itself, which is all that counts if it cannot be listed.
     private static func files(in directory: String, notOwnedBy user: uid_t) -> [String] {
-        guard let root = HostFile.resolved(directory) else { return [] }
+        guard let root = realPath(directory) else { return [] }
         let names = (try? FileManager.default.subpathsOfDirectory(atPath: root)) ?? []
         let paths = names.prefix(maxDataFiles).filter { !$0.hasPrefix("lost+found") }.sorted().map { root + "/" + $0 }
         return ([root] + paths).filter { path in
