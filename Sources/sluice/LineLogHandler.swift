@@ -23,11 +23,6 @@ struct LineLogHandler: LogHandler {
         }
     }
 
-    init(label: String, format: LogSettings.Format) {
-        self.label = label
-        self.format = format
-    }
-
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
         set { metadata[key] = newValue }

@@ -1,7 +1,8 @@
-import Archive
 import Foundation
 import TestSupport
 import Testing
+
+@testable import Archive
 
 struct CoverageTests {
     private static let hour: Int64 = 3_600_000

@@ -1,5 +1,6 @@
-import Listeners
 import ConfigSchema
+
+@testable import Listeners
 
 /// Headers of the PROXY protocol, and what they say.
 enum ProxyHeaderCases {

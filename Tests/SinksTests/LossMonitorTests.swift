@@ -1,7 +1,8 @@
-import Dispatcher
 import Logging
 import RowQueue
 import Testing
+
+@testable import Dispatcher
 
 @Suite struct LossMonitorTests {
     /// A monitor whose clock the test moves, in seconds.

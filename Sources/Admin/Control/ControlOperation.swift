@@ -12,17 +12,6 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     private var isRedacted = true
     package let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
 
-    private init(
-        name: String, permission: Permission, audit: (@Sendable (Request) -> String)?, peerTimeout: Duration,
-        body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
-    ) {
-        self.name = name
-        self.permission = permission
-        self.audit = audit
-        self.peerTimeout = peerTimeout
-        self.body = body
-    }
-
     /// An operation that changes nothing.
     package static func query(
         _ name: String, _ permission: Permission = .read,

@@ -25,14 +25,7 @@ package struct StreamRequest: Sendable {
     package let filter: String
     package let cursor: String
     /// The client whose messages are left out, for No Local.
-    package let excludedClient: String?
-
-    package init(stream: String, filter: String, cursor: String, excludedClient: String? = nil) {
-        self.stream = stream
-        self.filter = filter
-        self.cursor = cursor
-        self.excludedClient = excludedClient
-    }
+    package var excludedClient: String?
 }
 
 /// Why a subscription to a stream is refused. The description is the SUBACK's Reason String.

@@ -132,13 +132,6 @@ struct Parser {
         return quoted ?? candidates.first
     }
 
-    init(text: [UInt8], version: RuleVersion, tokens: [Token], diagnostics: [Diagnostic]) {
-        self.text = text
-        self.version = version
-        self.tokens = tokens
-        self.diagnostics = diagnostics
-    }
-
     // MARK: tokens
 
     var current: Token { tokens[index] }

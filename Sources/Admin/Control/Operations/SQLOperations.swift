@@ -12,11 +12,6 @@ package enum SQLOperations {
         /// `event_type` and that event's columns; the others have example values.
         package var context: [String: JSONValue]?
 
-        package init(sql: String, context: [String: JSONValue]? = nil) {
-            self.sql = sql
-            self.context = context
-        }
-
         fileprivate var source: RuleSQL {
             get throws(ControlError) { RuleSQL(sql, version: try RuleVersion(requested: version)) }
         }

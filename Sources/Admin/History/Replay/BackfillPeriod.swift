@@ -20,11 +20,6 @@ struct BackfillPeriod: ControlMessage {
     /// In order, and apart from each other.
     private(set) var holes: [Hole] = []
 
-    init(since: Int64?, until: Int64) {
-        self.since = since
-        self.until = until
-    }
-
     /// - Parameter time: the rows before it have been read, so nothing can take them away.
     mutating func add(_ found: [Hole], from time: Int64) {
         let all = holes + found.map { Hole(since: max($0.since, time), until: $0.until) }.filter { $0.since < $0.until }

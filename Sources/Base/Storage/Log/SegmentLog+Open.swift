@@ -82,12 +82,6 @@ private struct LogReader {
         var firstSequence: UInt64
     }
 
-    init(options: LogOptions, files: any FileOperations, expected: Set<UInt32>) {
-        self.options = options
-        self.files = files
-        self.expected = expected
-    }
-
     mutating func read(from start: SegmentLog.Start?, _ visit: (LogRecord) -> Void) throws(StorageError) {
         guard let names = files.list(options.directory) else {
             throw .failed(operation: "opendir", path: options.directory, errno: errno)

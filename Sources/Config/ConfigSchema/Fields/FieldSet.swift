@@ -178,11 +178,6 @@ package struct ConfigValues: Sendable {
     var storage: [String: any Sendable] = [:]
     package internal(set) var nodes: [String: YAMLNode] = [:]
 
-    init(node: YAMLNode, fields: [any ConfigField]) {
-        self.fields = fields
-        self.node = node
-    }
-
     /// What an empty mapping gives, for sets without required keys.
     package static let defaults = ConfigValues(
         node: YAMLNode(

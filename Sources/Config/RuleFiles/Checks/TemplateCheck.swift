@@ -47,12 +47,6 @@ private struct Check {
     var syntax: TemplateSyntax
     private(set) var problems: [ConfigProblem] = []
 
-    init(outputs: Set<String>, members: [String: Set<String>], syntax: TemplateSyntax) {
-        self.outputs = outputs
-        self.members = members
-        self.syntax = syntax
-    }
-
     /// Each problem takes time in proportion to its template, so one rule reports only so many.
     private var isFull: Bool { problems.count >= 20 }
 

@@ -11,11 +11,6 @@ package struct CoverageCheck {
         let event: String?
         let topic: String?
 
-        package init(event: String?, topic: String?) {
-            self.event = event
-            self.topic = topic
-        }
-
         /// Those of the recorded rows that it asks for. A topic alone asks for messages, and not for clients' events.
         fileprivate func rows(of recorded: RecordedEvent) -> RecordedEvent? {
             event == nil && topic != nil && !recorded.isAboutMessages

@@ -36,18 +36,6 @@ struct MemberFilter {
         return true
     }
 
-    private init(
-        paths: MemberPaths, json: Bytes, nesting: Int, output: OutputBuffer, arena: Arena,
-        keys: UnsafeMutableBufferPointer<Bytes>
-    ) {
-        self.paths = paths
-        self.json = json
-        self.nesting = nesting
-        self.output = output
-        self.arena = arena
-        self.keys = keys
-    }
-
     private mutating func run(depth: Int) throws(EvaluationError) -> Value? {
         let mark = output.count
         defer { output.truncate(to: mark) }

@@ -74,14 +74,6 @@ package struct RowLosses: Equatable, Sendable {
     /// Those of ``failed`` that are dead letters.
     var keptFailed = 0
 
-    package init(queueFull: Int = 0, expired: Int = 0, failed: Int = 0, keptExpired: Int = 0, keptFailed: Int = 0) {
-        self.queueFull = queueFull
-        self.expired = expired
-        self.failed = failed
-        self.keptExpired = keptExpired
-        self.keptFailed = keptFailed
-    }
-
     var total: Int { queueFull + expired + failed }
     var kept: Int { keptExpired + keptFailed }
 

@@ -5,11 +5,6 @@ package struct ProxyHeader: Sendable, Equatable {
     package struct Endpoint: Sendable, Equatable {
         package var address: NetworkAddress
         package var port: UInt16
-
-        package init(address: NetworkAddress, port: UInt16) {
-            self.address = address
-            self.port = port
-        }
     }
 
     package var version: Int
@@ -20,17 +15,6 @@ package struct ProxyHeader: Sendable, Equatable {
     package var commonName: String?
     /// Whether the client reached the proxy by TLS; version 2 alone.
     package var usesTLS = false
-
-    package init(
-        version: Int, source: Endpoint? = nil, destination: Endpoint? = nil, commonName: String? = nil,
-        usesTLS: Bool = false
-    ) {
-        self.usesTLS = usesTLS
-        self.version = version
-        self.source = source
-        self.destination = destination
-        self.commonName = commonName
-    }
 }
 
 /// Why a header is none.

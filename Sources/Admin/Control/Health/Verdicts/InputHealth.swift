@@ -13,14 +13,6 @@ package struct InputFacts: ControlMessage {
         package var detail: String?
         package var topic: String?
 
-        package init(count: Int, at: Int, cause: String, detail: String? = nil, topic: String? = nil) {
-            self.count = count
-            self.at = at
-            self.cause = cause
-            self.detail = detail
-            self.topic = topic
-        }
-
         /// A sentence after a space; empty if there is nothing to show.
         fileprivate var example: String {
             let parts = [detail, topic.map { "on the topic \($0.escaped)" }].compactMap { $0 }

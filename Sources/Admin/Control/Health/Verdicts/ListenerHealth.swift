@@ -7,12 +7,6 @@ package struct ListenerFacts: ControlMessage {
         package var isInvalid: Bool
         package var problem: String
         package var remedy: String
-
-        package init(isInvalid: Bool, problem: String, remedy: String) {
-            self.isInvalid = isInvalid
-            self.problem = problem
-            self.remedy = remedy
-        }
     }
 
     /// By an operator, or because the node takes no clients.
