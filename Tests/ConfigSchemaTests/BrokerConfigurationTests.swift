@@ -27,7 +27,7 @@ struct BrokerConfigurationTests {
     @Test func `without a file the node has the documented defaults, on loopback`() throws {
         let configuration = try #require(load(nil).configuration)
         #expect(configuration.node.name == "sluice@127.0.0.1")
-        #expect(configuration.node.host == "127.0.0.1")
+        #expect(configuration.node.name.hasSuffix("@127.0.0.1"))
         #expect(configuration.node.cookie == nil)
         #expect(configuration.node.shards == nil)
         #expect(configuration.listeners.map(\.id) == ["tcp:default"])

@@ -24,17 +24,6 @@ package enum HTTPOutcome: String, Sendable, Equatable {
     case otherError = "other_error"
     /// The credentials are not accepted: the delivery waits for better ones.
     case unauthorized
-
-    /// What EMQX makes of it: of the statuses only 429 and 503 are tried again. [EMQX rule-sql: http action]
-    package static func emqx(_ result: HTTPResult) -> HTTPOutcome {
-        switch result {
-        case .status(200...299): .success
-        case .status(429), .status(503): .recoverable
-        case .status: .unrecoverable
-        case .failure(.connectionRefused), .failure(.timeout), .failure(.closed): .recoverable
-        case .failure(.other): .otherError
-        }
-    }
 }
 
 /// Statuses: single ones and hundreds.

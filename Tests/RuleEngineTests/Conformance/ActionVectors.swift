@@ -142,3 +142,16 @@ extension ActionVectors {
         return expected.at("body").isPresent && matches ? "" : "body"
     }
 }
+
+extension HTTPOutcome {
+    /// What EMQX makes of it: of the statuses only 429 and 503 are tried again. [EMQX rule-sql: http action]
+    fileprivate static func emqx(_ result: HTTPResult) -> HTTPOutcome {
+        switch result {
+        case .status(200...299): .success
+        case .status(429), .status(503): .recoverable
+        case .status: .unrecoverable
+        case .failure(.connectionRefused), .failure(.timeout), .failure(.closed): .recoverable
+        case .failure(.other): .otherError
+        }
+    }
+}

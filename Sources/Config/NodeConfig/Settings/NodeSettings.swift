@@ -13,11 +13,6 @@ package struct NodeSettings: Sendable {
     package var shards: Int?
     package var wakeupWindow: Duration
 
-    /// The part behind the `@`.
-    package var host: String {
-        name.split(separator: "@", maxSplits: 1).last.map(String.init) ?? name
-    }
-
     init(_ keys: KeySection) {
         name = keys.declare(
             "name",

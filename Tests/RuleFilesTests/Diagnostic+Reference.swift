@@ -1,13 +1,15 @@
+import RuleEngine
+
 extension Diagnostic.Code {
     /// What the reference page tells of a code.
-    package struct Reference: Sendable {
+    struct Reference: Sendable {
         /// A few words.
-        package let title: String
-        package let meaning: String
+        let title: String
+        let meaning: String
         /// What to do about it.
-        package let remedy: String
+        let remedy: String
         /// The test case that the page shows, a file of `Tests/Cases/RuleSQL/diagnostics` without its extension.
-        package let example: String
+        let example: String
 
         init(_ title: String, _ meaning: String, _ remedy: String, example: String) {
             self.title = title
@@ -17,7 +19,7 @@ extension Diagnostic.Code {
         }
     }
 
-    package var reference: Reference {
+    var reference: Reference {
         switch self {
         case .unexpectedToken:
             Reference(

@@ -1,6 +1,8 @@
+@testable import RuleEngine
+
 /// `docs/reference/events.md`, made of the declarations.
-package enum EventReference {
-    package static var markdown: String {
+enum EventReference {
+    static var markdown: String {
         var text = introduction
         for declaration in EventDeclaration.all { text += section(declaration) }
         return text
