@@ -1,4 +1,3 @@
-import Buffers
 import Topics
 
 /// The run's subscriptions, to tell how many deliveries a message should cause.

@@ -3,7 +3,6 @@ package import Logging
 package import Membership
 import NodeConfig
 package import RuleEngine
-import RuleFiles
 import Synchronization
 
 /// Runs operations on this node, and on the other members. Every call blocks, so none is for a shard or an event loop.

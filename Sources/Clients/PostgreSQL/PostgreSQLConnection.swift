@@ -1,6 +1,5 @@
 import Buffers
 import CPostgreSQL
-import ConfigSchema
 import Glibc
 
 /// One connection to a server. Every call blocks until its deadline at most, except for the look-up of the host's name.

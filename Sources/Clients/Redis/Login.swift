@@ -1,5 +1,3 @@
-import ConfigSchema
-
 /// Logs in, selects the database, and finds out what kind of server it is.
 ///
 /// `HELLO` tells the mode and the role without needing a permission. `ROLE` replaces it before Redis 6. A server that

@@ -1,5 +1,4 @@
 import Buffers
-import ConfigSchema
 
 /// One connection for queries. Every call blocks until its deadline at most, except for the look-up of a host's name.
 /// Deadlines are monotonic milliseconds. Confined to one thread at a time.

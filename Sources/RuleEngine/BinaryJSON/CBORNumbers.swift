@@ -1,5 +1,3 @@
-internal import Buffers
-
 /// The numbers of CBOR that the machine has no type for.
 enum CBORNumbers {
     /// Reads the content of a bignum, a decimal fraction or a bigfloat. [RFC 8949 §3.4.3, §3.4.4]

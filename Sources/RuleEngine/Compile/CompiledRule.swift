@@ -1,5 +1,3 @@
-import Buffers
-
 /// A rule ready to be evaluated: immutable, shared by all shards.
 ///
 /// Rows that it selects point into its memory; they are used while the rule is alive and before the arena is reset.

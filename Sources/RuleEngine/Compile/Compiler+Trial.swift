@@ -1,5 +1,3 @@
-import Buffers
-
 /// Calls that a constant argument dooms, whatever the others are: a pattern that is none, a unit that there is not.
 extension Compiler {
     /// Arguments that a function takes, and which of them are good or bad by themselves.

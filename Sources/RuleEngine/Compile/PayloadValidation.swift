@@ -1,5 +1,3 @@
-import Buffers
-
 /// Checks that the messages of some topics must pass: an entry of EMQX's `schema_validation.validations`.
 package final class PayloadValidation: Sendable {
     package enum Strategy: String, Sendable, CaseIterable {

@@ -1,5 +1,3 @@
-import Buffers
-
 /// A condition over the rows of a rule: `when` of an action. The language is that of WHERE; names are the row's members.
 ///
 /// A name that the row lacks is undefined. The event itself is there for the message accessors alone (`topic()`, …).

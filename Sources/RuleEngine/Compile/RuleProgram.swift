@@ -1,5 +1,3 @@
-import Buffers
-
 /// A statement compiled.
 ///
 /// - Returns: how many rows were appended.

@@ -1,5 +1,3 @@
-import Buffers
-
 extension EventColumns {
     /// What a dead letter says of an event that a rule raised on: all of the event's columns, and `error`,
     /// `error_reason` and `rule_id`.

@@ -1,4 +1,3 @@
-import Buffers
 import CBytes
 
 /// Reads or computes one value.

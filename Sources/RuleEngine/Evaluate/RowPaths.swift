@@ -1,5 +1,3 @@
-import Buffers
-
 /// The parts of a rule's rows that its actions, conditions and filters read.
 package struct RowPaths: Sendable {
     private var isWhole = false

@@ -1,5 +1,3 @@
-internal import Buffers
-
 // Integers as two's complement of any size, and the sizes of strings. [EMQX rule-sql: bits]
 extension FunctionTable {
     static let bits: [FunctionEntry] = operations + shifts + sizes + [subbits]

@@ -1,5 +1,3 @@
-internal import Buffers
-
 // What is absent, and of which type a value is. [EMQX rule-sql: null]
 extension FunctionTable {
     static let null: [FunctionEntry] = absence + choices + types + [isEmpty]

@@ -1,5 +1,3 @@
-internal import Buffers
-
 // Regular expressions of PCRE over bytes, or over UTF-8 when the pattern has non-ASCII characters or begins with `(*UTF)`.
 // [EMQX rule-sql: regex]
 extension FunctionTable {

@@ -1,5 +1,3 @@
-internal import Buffers
-
 // Text; the first argument is a string, or a boolean taken as its text. [EMQX rule-sql: strings]
 extension FunctionTable {
     static let string: [FunctionEntry] = shapes + measures + parts + changes + lists

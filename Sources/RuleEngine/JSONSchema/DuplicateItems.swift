@@ -1,5 +1,3 @@
-import Buffers
-
 /// Finds two equal items of an array for `uniqueItems`, in linear time.
 enum DuplicateItems {
     /// - Returns: their positions, counted from 0.

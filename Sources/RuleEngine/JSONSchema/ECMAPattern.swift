@@ -1,5 +1,3 @@
-import Buffers
-
 /// Rewrites a regular expression of ECMA-262, in its Unicode mode, to one with the same meaning in PCRE2.
 ///
 /// The two differ in `$`, `.`, `\s`, `\v`, `\u`, the names of properties, empty classes and references to unset groups.

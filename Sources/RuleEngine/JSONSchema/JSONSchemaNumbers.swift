@@ -1,5 +1,3 @@
-import Buffers
-
 /// The keywords of a subschema that apply to numbers.
 struct JSONSchemaNumbers: BitwiseCopyable {
     struct Bound: BitwiseCopyable {

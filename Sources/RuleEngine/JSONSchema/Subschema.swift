@@ -1,5 +1,3 @@
-import Buffers
-
 /// A schema at its place in a file, with readers that check the values of its keywords.
 struct Subschema {
     typealias Problem = JSONSchemaValidator.Problem

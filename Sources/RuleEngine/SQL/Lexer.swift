@@ -1,5 +1,3 @@
-import Buffers
-
 /// Splits a statement into tokens, the longest match first. [EMQX rule-sql: grammar]
 struct Lexer {
     let text: [UInt8]

@@ -1,5 +1,3 @@
-import Buffers
-
 /// The type of a metric's value. [Sparkplug 3.0 §6.4.16]
 enum SparkplugDatatype: Int, CaseIterable {
     case int8 = 1, int16, int32, int64, uint8, uint16, uint32, uint64

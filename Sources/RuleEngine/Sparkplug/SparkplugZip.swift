@@ -1,5 +1,3 @@
-import Buffers
-
 /// Turns the parallel arrays of property sets and data sets into objects. [EMQX rule-sql: spb_zip_kvs]
 struct SparkplugZip {
     let arena: Arena

@@ -1,5 +1,3 @@
-internal import Buffers
-
 /// A time zone of the system, or a fixed offset.
 package struct NamedTimeZone: Sendable, Equatable {
     package let name: String

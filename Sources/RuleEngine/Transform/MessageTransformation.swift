@@ -1,5 +1,3 @@
-import Buffers
-
 /// Changes to the messages of some topics, before anybody gets them: an entry of EMQX's
 /// `message_transformation.transformations`. Immutable, and shared by all shards. [ADR-0072]
 package final class MessageTransformation: Sendable {

@@ -1,5 +1,3 @@
-import Buffers
-
 /// A compiled expression of a client attribute or a message transformation. Immutable, and shared by all threads.
 /// [EMQX variform]
 package final class VariformExpression: Sendable {

@@ -1,5 +1,3 @@
-import Buffers
-
 /// The syntax tree of an expression such as `nth(1, tokens(clientid, '-'))`. [EMQX variform]
 indirect enum VariformSyntax {
     case literal(StoredValue)

@@ -1,4 +1,3 @@
-import Dispatcher
 import Synchronization
 
 /// How far a node's actions have come in their queues, so that a row can wait for a parent that another action has queued.

@@ -1,6 +1,5 @@
 import ConfigSchema
 import Dispatcher
-import RuleEngine
 
 /// Reads ``DeliveryFields``. A sink type calls the methods for the fields that it has.
 extension WorkerSettings {

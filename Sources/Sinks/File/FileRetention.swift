@@ -1,5 +1,3 @@
-internal import Buffers
-
 /// Deletes a sink's files by `retention.max_age` and `retention.max_bytes`.
 struct FileRetention {
     let settings: FileSettings

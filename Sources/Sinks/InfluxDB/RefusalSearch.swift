@@ -1,4 +1,3 @@
-import Dispatcher
 import RowQueue
 
 /// Finds the refused rows of one request. Rows are positions in the transfer.

@@ -1,4 +1,3 @@
-import Buffers
 import RuleEngine
 
 /// Parses `write_syntax`, which is line protocol with placeholders:

@@ -1,6 +1,5 @@
 import Buffers
 import CKafka
-import Dispatcher
 import RowQueue
 
 /// Assigns a transfer's rows to topics and partitions. Confined to the sink's thread.

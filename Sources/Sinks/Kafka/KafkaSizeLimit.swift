@@ -1,5 +1,3 @@
-import Dispatcher
-
 /// Finds the largest request that a topic takes, by a binary search between the sizes that it has taken and refused. Pure.
 struct KafkaSizeLimit {
     /// An operator may raise the topic's limit.

@@ -1,5 +1,3 @@
-import Dispatcher
-
 /// How long a transfer waits for some partitions while the others could take later rows. Pure; times are nanoseconds.
 struct KafkaWaits {
     private static let firstStall = Duration.seconds(2).nanoseconds

@@ -1,5 +1,4 @@
 import Buffers
-import Dispatcher
 import MySQL
 import Synchronization
 

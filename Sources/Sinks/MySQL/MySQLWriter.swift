@@ -1,7 +1,5 @@
-import Buffers
 import Dispatcher
 import MySQL
-import RowQueue
 
 /// Hands each transfer to a ``MySQLWorker``, and gives it the results. Confined to the sink's thread.
 final class MySQLWriter: ServerConnection {

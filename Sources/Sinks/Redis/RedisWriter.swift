@@ -1,5 +1,4 @@
 import Buffers
-import ConfigSchema
 import Dispatcher
 import Logging
 import Redis

@@ -1,4 +1,3 @@
-import Dispatcher
 import RowQueue
 
 /// Decides how long a row waits for the row that its foreign key names, which another action or program may be about to store.

@@ -1,4 +1,3 @@
-import Buffers
 import Logging
 import RowQueue
 import Storage

@@ -1,5 +1,4 @@
 import RowQueue
-import RuleEngine
 
 /// The versions of one rule. Those with keys that outlast an edit take inputs one at a time, and this decides which has the
 /// ``Turn``. Confined to the worker's thread. [ADR-0050]

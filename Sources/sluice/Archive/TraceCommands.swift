@@ -1,4 +1,3 @@
-import Access
 import Archive
 import ArgumentParser
 import Buffers

@@ -1,5 +1,4 @@
 import Bench
-import Control
 import JSONTree
 import MQTTClient
 

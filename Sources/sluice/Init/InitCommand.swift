@@ -1,4 +1,3 @@
-import Access
 import ArgumentParser
 import Control
 import Glibc

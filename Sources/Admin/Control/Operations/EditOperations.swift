@@ -1,4 +1,3 @@
-import Broker
 import Dispatcher
 package import JSONTree
 import RowQueue

@@ -1,6 +1,5 @@
 import Broker
 import Buffers
-import Dispatcher
 import RowQueue
 
 /// Has another node evaluate the dead letters of a rule that this node cannot run. [ADR-0065]

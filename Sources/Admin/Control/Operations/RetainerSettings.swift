@@ -1,4 +1,3 @@
-import ConfigSchema
 package import JSONTree
 
 /// The keys of `retainer`, as EMQX's `/mqtt/retainer` has them.

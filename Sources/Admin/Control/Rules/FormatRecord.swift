@@ -1,4 +1,3 @@
-import Buffers
 import FoundationEssentials
 import Logging
 import RowQueue

@@ -1,6 +1,5 @@
 import Buffers
 import JSONTree
-import RuleEngine
 import RuleFiles
 
 /// The changes that the API can make to single objects. It works on a copy, which ``RuleEditor`` checks and commits.

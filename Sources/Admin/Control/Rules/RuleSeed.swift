@@ -1,7 +1,6 @@
 import ConfigSchema
 import Glibc
 import Membership
-import Mesh
 import RuleFiles
 
 /// Makes the objects of `seed.rules` the API's, in a data directory that has never stored any. [ADR-0073]

@@ -1,6 +1,5 @@
 import ConfigSchema
 import EMQXSyntax
-import RuleEngine
 import RuleFiles
 
 /// Builds the rule files: one for each rule, with the actions and connectors that only it uses, one for schemas,

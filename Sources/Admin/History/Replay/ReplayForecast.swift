@@ -1,6 +1,5 @@
 import Archive
 import Broker
-import Buffers
 import RuleEngine
 
 /// Evaluates a rule's statement for a dry run, without its actions, counters or `kv_store`. Confined to one thread.

@@ -1,5 +1,4 @@
 import Archive
-import Buffers
 import Control
 import Membership
 import Mesh

@@ -1,6 +1,5 @@
 import Buffers
 import CSSL
-import ConfigSchema
 import Glibc
 import TLS
 

@@ -1,4 +1,3 @@
-import ConfigSchema
 import Cryptography
 
 /// All that decides a setup's files, apart from its secrets. It is stored as `setup.json` for later runs. [ADR-0058]

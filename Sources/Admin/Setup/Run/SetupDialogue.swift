@@ -1,4 +1,3 @@
-import Access
 import Glibc
 
 /// Asks for what the options leave open. It writes nothing, so the user may stop at any question.

@@ -1,6 +1,5 @@
 import Archive
 import Broker
-import Buffers
 
 /// Reads for one subscriber, a page at a time and as fast as its client takes them, until it can join the shared reader.
 ///

@@ -1,4 +1,3 @@
-import Archive
 import Broker
 import Buffers
 import Topics

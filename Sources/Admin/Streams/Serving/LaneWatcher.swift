@@ -1,4 +1,3 @@
-import Archive
 import Buffers
 
 /// Asks the members how far they have written a stream. A member that hangs does not delay the others' answers.

@@ -1,5 +1,3 @@
-import Buffers
-
 /// Reading the log back. Each record sets a state, whatever was there: so records may be read that a snapshot has seen
 /// already, and copies that compaction made and was killed over.
 extension StoreIndex {

@@ -1,4 +1,3 @@
-import Buffers
 import CCRC32C
 
 /// What lies where: the queues' messages, the queues' own records, the tables' entries; and how much of each segment is

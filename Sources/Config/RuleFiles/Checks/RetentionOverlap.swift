@@ -1,5 +1,4 @@
 import ConfigSchema
-import Dispatcher
 
 /// `${field}` in a path matches any text, so retention by age or size would also delete other actions' files in that folder.
 enum RetentionOverlap {

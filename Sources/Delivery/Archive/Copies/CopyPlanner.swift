@@ -1,5 +1,3 @@
-import Buffers
-
 /// Decides which files a node sends where, and which copies it deletes. Each node plans from the same reports, so one of a
 /// file's holders sends it, and the first `copies` holders never delete it. It does no I/O. [ADR-0038]
 package struct CopyPlanner {

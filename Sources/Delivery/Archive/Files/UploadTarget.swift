@@ -1,4 +1,3 @@
-import Buffers
 package import HTTPClient
 
 /// Where an archive's finished files go: a bucket of an S3 service, and how to reach it.

@@ -1,5 +1,4 @@
 package import Buffers
-import RuleEngine
 
 /// Reads the next published messages of one file, in the order in which they were written. Nodes send it to each other.
 package struct FileScan: Sendable, Codable {

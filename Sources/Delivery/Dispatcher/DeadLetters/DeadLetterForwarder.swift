@@ -1,7 +1,5 @@
-import Buffers
 import RowQueue
 import RuleEngine
-import Storage
 
 /// Sends dead letters to the targets of an action's `dead_letter`. Confined to the worker's thread.
 final class DeadLetterForwarder {

@@ -1,6 +1,5 @@
 import Buffers
 import RowQueue
-import Storage
 
 /// Moves dead letters back into sinks' buffers. Each row is rendered by the action as it is configured at that moment, and keeps
 /// its `webhook-id`. A dead letter is removed when its row is stored.

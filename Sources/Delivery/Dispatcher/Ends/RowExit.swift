@@ -1,4 +1,3 @@
-import Buffers
 import RowQueue
 
 /// The only way in which an action's rows end. Each method demands the reason, notes the row's trace, its removal from its log

@@ -1,4 +1,3 @@
-import Buffers
 import DequeModule
 import RowQueue
 import RuleEngine

@@ -1,4 +1,3 @@
-import Buffers
 package import RowQueue
 package import RuleEngine
 

@@ -1,4 +1,3 @@
-import Buffers
 import RowQueue
 import RuleEngine
 

@@ -1,5 +1,3 @@
-import Buffers
-
 /// Ends the frame of a row whose message is archived, so that the row's outcome can be recorded with it.
 package struct RowTrace: BitwiseCopyable, Sendable {
     package let messageID: SourceMessageID

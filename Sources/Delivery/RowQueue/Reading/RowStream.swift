@@ -1,4 +1,3 @@
-import Buffers
 import Storage
 
 /// A queue of the store that holds rows of one action.

@@ -1,4 +1,3 @@
-import Buffers
 import ConfigSchema
 
 /// The sources in their order: the first that has an opinion decides, then `no_match`. Immutable; a reload makes another.

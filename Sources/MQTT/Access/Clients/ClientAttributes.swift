@@ -1,4 +1,3 @@
-import EMQXSyntax
 package import JSONTree
 
 /// Named texts about a client, from `mqtt.client_attrs_init` and from its authenticator. [EMQX client_attrs]

@@ -1,7 +1,6 @@
 package import Access
 import Buffers
 import CLinux
-import ConfigSchema
 import Glibc
 import Synchronization
 

@@ -1,5 +1,4 @@
 import CLinux
-import ConfigSchema
 import Glibc
 
 /// A socket that listens, on an address or on a path of the file system.

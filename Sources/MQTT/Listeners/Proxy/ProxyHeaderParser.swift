@@ -1,5 +1,4 @@
 package import Buffers
-import ConfigSchema
 
 /// Reads the header of the PROXY protocol, version 1 or 2, however its bytes are cut up.
 ///

@@ -1,5 +1,4 @@
 package import Buffers
-import Topics
 
 /// The message that the server publishes for a client that goes without saying goodbye. [MQTT5 §3.1.2.5]
 package struct WillMessage: Equatable, Sendable {

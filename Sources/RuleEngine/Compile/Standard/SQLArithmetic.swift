@@ -1,5 +1,3 @@
-internal import Buffers
-
 /// The arithmetic of version 2, and `||`. The result is NULL if an operand is NULL or not a number. [ADR-0069]
 enum SQLArithmetic {
     static func evaluator(_ operation: ArithmeticOperator, _ left: @escaping Evaluator, _ right: @escaping Evaluator)

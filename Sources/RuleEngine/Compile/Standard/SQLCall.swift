@@ -1,5 +1,3 @@
-internal import Buffers
-
 /// A function call in version 2. Each argument is converted to its parameter's type, and NULL gives NULL. [ADR-0069]
 enum SQLCall {
     /// The arguments that functions of both versions take although they are NULL.

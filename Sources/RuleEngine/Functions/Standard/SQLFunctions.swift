@@ -1,4 +1,3 @@
-internal import Buffers
 internal import Glibc
 
 /// The functions that version 2 adds, and those to which it gives SQL's meaning. ``SQLCall`` has converted their arguments.

@@ -1,5 +1,4 @@
 import CBytes
-internal import Buffers
 
 // The way over values that hold nothing unusual.
 //

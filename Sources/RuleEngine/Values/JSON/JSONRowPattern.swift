@@ -1,4 +1,3 @@
-internal import Buffers
 import CBytes
 
 /// What an element of an array looks like, so that the next one need only be compared with it.

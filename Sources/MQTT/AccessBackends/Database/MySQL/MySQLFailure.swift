@@ -1,4 +1,3 @@
-import Access
 import MySQL
 
 extension DatabaseError {
