@@ -50,6 +50,14 @@ struct PresenceBacklogTests {
         #expect(take() == [2])
     }
 
+    @Test func `the end of a session without a next holder stays ahead of the later events`() {
+        end(1, epoch: 7)
+        start(2)
+        backlog.keepRecorded(of: "meter", epoch: 7)
+        backlog.removeRecorded(of: "meter", epoch: 7)
+        #expect(take() == [-1, 2])
+    }
+
     @Test func `a connection that was reported as lost does not end again`() {
         start(1, isRepeated: true)
         #expect(end(1))

@@ -55,7 +55,8 @@ import Testing
     @Test func `another user, an older connection and a closed one take no session`() throws {
         let epoch = try nodes.connect { ($0.isOnline, $0.connectedAt) = (true, 100) }.epoch
         let cases: [((inout Attach) -> Void, Attach.Refusal)] = [
-            ({ $0.owner = [2] }, .otherUser), ({ $0.connectedAt = 99 }, .stale), ({ $0.isAbandoned = true }, .stale),
+            ({ $0.owner = [2] }, .otherUser), ({ $0.connection = .accepted(at: 99) }, .stale),
+            ({ $0.isAbandoned = true }, .stale),
         ]
         for (change, refusal) in cases {
             let attach = nodes.attach { attach in

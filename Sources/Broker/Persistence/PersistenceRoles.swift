@@ -33,6 +33,5 @@ final class PersistenceRoles {
         holder.table = sessions
         (requests.opener, requests.table) = (opener, sessions)
         (presence.holder, presence.requests, presence.table, presence.reporter) = (holder, requests, sessions, reporter)
-        presence.journal.sessions = sessions
     }
 }

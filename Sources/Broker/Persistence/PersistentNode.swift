@@ -84,7 +84,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
-        for end in try ConnectionJournal.recover(from: store, for: shards.map(\.roles.presence.journal), now: now) {
+        for end in try UnconfirmedEvents.recover(from: store, for: shards.map(\.roles.presence.unconfirmed), now: now) {
             presence.append(end, epoch: nil, owner: nil, shard: 0)
         }
         if isReplicant, let syncedAt = try RetainedTables.lastSync(in: store) {

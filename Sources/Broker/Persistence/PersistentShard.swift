@@ -58,19 +58,22 @@ final class PersistentShard: @unchecked Sendable {
 
     func finishTick() {
         roles.committer.finishTick()
+        roles.presence.finishTick()
         let state = logs.state
         roles.gate.updateCongestion(state)
         logs.node.noteDropListeners(ruleEvents.wantsDeliveryDropped)
         logs.writer.reportsQueued = ruleEvents.wantsQueued
         if unroutedRouter != nil, roles.gate.canRouteUnrouted, !state.isBehind { unroutedRouter?.schedule() }
         roles.committer.arrangeWake(state)
-        if exchange(&service, with: (state.isServed, state.hasPeers)) != service, service.isServed {
-            scheduler.resume { [unowned self] in catchUp() }
+        if exchange(&service, with: (state.isServed, state.hasPeers)) != service {
+            scheduler.resume { [unowned self] in reconcile() }
         }
     }
 
-    /// Tells the log what has happened without it.
-    private func catchUp() {
+    /// Brings the log in line with the connections that the shard has: after a start, an election, a join, a leave or a
+    /// recovery, and for the clients that a node without peers has accepted.
+    private func reconcile() {
+        roles.holder.followCluster()
         roles.holder.registerSessions()
         roles.presence.resume()
     }
@@ -78,7 +81,7 @@ final class PersistentShard: @unchecked Sendable {
     func timerTick() {
         unroutedRouter?.timerTick()
         roles.holder.unverified.runIfVerified()
-        catchUp()
+        reconcile()
         leaderLoss.timerTick(logs.state, isUnfit: logs.node.isUnfit)
         drain.timerTick()
         queuedEvents.timerTick()

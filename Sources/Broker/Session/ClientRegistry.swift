@@ -59,17 +59,6 @@ final class ClientRegistry: Sendable {
         }
     }
 
-    /// The same for a connection that had no session in this run of the node.
-    /// - Returns: false if the client has a session.
-    func beginDeparture(of clientID: String, from shard: Int) -> Bool {
-        let key = ByteString(clientID)
-        return state.withLock { state in
-            guard state.entries[key] == nil else { return false }
-            state.departures.current[key] = shard
-            return true
-        }
-    }
-
     func endDeparture(of clientID: String, from shard: Int) {
         let key = ByteString(clientID)
         state.withLock { state in

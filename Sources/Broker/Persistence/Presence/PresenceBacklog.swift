@@ -69,6 +69,15 @@ final class PresenceBacklog: Sendable {
         change(clientID) { if $0.recorded?.epoch == epoch { $0.recorded = nil } }
     }
 
+    /// The node has lost the session, which has no next holder, so its end waits like the later events.
+    func keepRecorded(of clientID: String, epoch: UInt64) {
+        change(clientID) { entry in
+            guard let recorded = entry.recorded, recorded.epoch == epoch else { return }
+            entry.recorded = nil
+            entry.events.insert(recorded.end, at: 0)
+        }
+    }
+
     /// The connection has ended with a session that the node has lost.
     func removeStart(of clientID: String) {
         change(clientID) { if $0.events.last?.start != nil { $0.events.removeLast() } }

@@ -6,11 +6,18 @@ import Replication
 /// A session's record has the connection whose start was raised and whose end was not. Only the holder raises events, in the
 /// batch that changes the record, and the log takes their rows only under the holder's epoch. While the node cannot be sure
 /// to hold the session, the events wait in the ``PresenceBacklog``.
+///
+/// A node that is alone cannot lose a session, so its events need not wait for the log. Their rows are in its own WAL, where
+/// ``UnconfirmedEvents`` stands in for the record until the log has confirmed that.
 final class PresenceOrder: PresenceOrdering {
     /// The clients whose events one tick raises.
     private static let stepSize = 1000
+    /// Milliseconds between the trims of the unconfirmed events, on a node that is alone.
+    private static let trimInterval: Int64 = 400
+    /// Milliseconds in which a cluster ends the connections of a node that has left, even if it needs an election first.
+    private static let takeoverTime: Int64 = 4000
 
-    let journal: ConnectionJournal
+    let unconfirmed: UnconfirmedEvents
     /// They retain this component. ``PersistenceRoles`` sets them before the first tick.
     unowned(unsafe) var holder: SessionHolder!
     unowned(unsafe) var requests: SessionRequests!
@@ -25,41 +32,50 @@ final class PresenceOrder: PresenceOrdering {
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
+    /// Monotonic milliseconds at which the unconfirmed events are trimmed next.
+    private var nextTrim: Int64 = 0
+    /// Monotonic milliseconds until which the cluster that the node has left may speak for its clients.
+    private var takeoverEnd = Int64.min
 
     init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
         (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
         backlog = logs.node.presence
-        journal = ConnectionJournal(logs)
+        unconfirmed = UnconfirmedEvents(logs)
     }
 
     /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
     private var hasStarted: Bool { !logs.node.isStartingUp }
 
+    /// Whether no other node can speak for a client.
+    private var isAlone: Bool { !logs.hasPeers }
+
+    /// Whether the log has to learn of the connections that were accepted without it.
+    var needsRegistrations: Bool { !isAlone || reporter.hasListeners && !logs.state.refusesWrites }
+
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
     private var canRaise: Bool {
-        let state = logs.state
-        guard hasStarted, state.hasPeers else { return hasStarted }
-        return state.mode == .served && !logs.context.hasJustResumed
+        guard hasStarted, !isAlone else { return hasStarted && logs.context.now >= takeoverEnd }
+        return logs.state.mode == .served && !logs.context.hasJustResumed
             && !rules.events.isMovingPresenceRows
     }
 
-    private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || !logs.hasPeers) }
+    private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || isAlone) }
 
-    func removeAll() { endings = [:] }
+    func removeAll() {
+        endings = [:]
+        unconfirmed.removeAll()
+    }
 
     // MARK: Events
 
-    var hasOpenEvents: Bool { journal.isActive || !backlog.isEmpty }
+    var hasOpenEvents: Bool { !backlog.isEmpty || !hasStarted }
 
-    func commitsWithRecord(of session: Session) -> Bool { session.registration != nil && logs.hasPeers }
+    func commitsWithRecord(of session: Session) -> Bool { session.registration != nil && !isAlone }
 
     func report(_ event: PresenceEvent, of session: Session) {
-        guard !session.isAbandoned else {
-            journal.record(event)
-            return backlog.removeStart(of: event.clientID)
-        }
+        guard !session.isAbandoned else { return backlog.removeStart(of: event.clientID) }
         let epoch = HeldSession.of(session)?.epoch
-        if mayRaise(for: session), !hasWaitingEvents(session) { return raise([event], epoch: epoch) }
+        if mayRaise(for: session), !hasWaitingEvents(session) { return raise([event], epoch: epoch, of: session) }
         if !backlog.append(event, epoch: epoch, owner: session.owner, shard: logs.context.index) {
             logs.context.lines.warning(
                 "Too many connection events wait for the session log; those of a closed connection are dropped.",
@@ -75,7 +91,7 @@ final class PresenceOrder: PresenceOrdering {
         let end = PresenceEvent(
             change: .lost(at: logs.context.wall), connection: connection, clientID: clientID, username: record.username,
             attributes: record.access?.attributes)
-        guard logs.hasPeers || !journal.covers(end) else { return }
+        guard !unconfirmed.wasRecovered(end) else { return }
         if canRaise, backlog[clientID]?.recorded == nil { return raise([end], epoch: epoch) }
         backlog.prepend(end, epoch: epoch)
     }
@@ -94,7 +110,8 @@ final class PresenceOrder: PresenceOrdering {
     func flush(_ session: Session) -> Bool {
         guard hasWaitingEvents(session) else { return true }
         guard mayRaise(for: session) else { return false }
-        raise(backlog.take(of: session.clientID, includesOpen: true), epoch: HeldSession.of(session)?.epoch)
+        raise(
+            backlog.take(of: session.clientID, includesOpen: true), epoch: HeldSession.of(session)?.epoch, of: session)
         holder.save(session)
         return true
     }
@@ -113,20 +130,18 @@ final class PresenceOrder: PresenceOrdering {
     }
 
     /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
-    private func raise(_ events: [PresenceEvent], epoch: UInt64?) {
-        guard logs.hasPeers else {
-            journal.update(hasListeners: reporter.hasListeners)
-            for event in events {
-                if event.start != nil { journal.record(event) }
-                reporter.raise(event, epoch: nil)
-                guard event.start == nil, journal.isActive else { continue }
-                if rules.pending.storesRows { rules.storeRows() }
-                journal.record(event)
-            }
-            return
+    /// - Parameter session: of the last event, if that is a start.
+    private func raise(_ events: [PresenceEvent], epoch: UInt64?, of session: Session? = nil) {
+        guard !isAlone else {
+            return rules.withRequiredEpoch(epoch ?? 0) { for event in events { reporter.raise(event, epoch: epoch) } }
         }
-        rules.withRequiredEpoch(epoch ?? 0) {
-            for event in events { reporter.raise(event, epoch: epoch) }
+        guard reporter.hasListeners else { return }
+        for event in events {
+            if event.start != nil { unconfirmed.addStart(event, of: session) }
+            reporter.raise(event, epoch: nil)
+            guard event.start == nil else { continue }
+            if rules.pending.storesRows { rules.storeRows() }
+            unconfirmed.addEnd(event)
         }
     }
 
@@ -141,11 +156,24 @@ final class PresenceOrder: PresenceOrdering {
     /// The node has lost the sessions that have ended too.
     func fenced() { for epoch in Array(endings.keys) { revoked(epoch: epoch, of: nil) } }
 
-    /// The client stays connected without its session, whose next holder reports it as gone.
-    func repeatStart(of session: Session) {
+    /// The node has lost the sessions that have ended, and no other node raises the ends that their records have.
+    func keepEndings() {
+        for (epoch, ending) in exchange(&endings, with: [:]) {
+            backlog.keepRecorded(of: ending.clientID, epoch: epoch)
+            ending.delete()
+        }
+    }
+
+    /// The client stays connected without its session, so its start is raised when the log knows it again.
+    /// - Parameter hasHeir: whether the session's next holder reports the connection as ended.
+    func repeatStart(of session: Session, hasHeir: Bool) {
         guard backlog[session.clientID]?.events.last?.start == nil, let connection = session.connection as? Connection
         else { return }
-        reporter.connected(connection, session, isRepeated: true)
+        if hasHeir, isAlone { takeoverEnd = logs.context.now + Self.takeoverTime }
+        if !hasHeir, reporter.hasListeners {
+            unconfirmed.addStart(PresenceEvent(.lost(at: 0), of: connection.summary, in: session), of: session)
+        }
+        reporter.connected(connection, session, isRepeated: hasHeir)
     }
 
     /// The log knows of a later connection, whose start has been raised.
@@ -156,12 +184,19 @@ final class PresenceOrder: PresenceOrdering {
             metadata: ["client.id": "\(clientID.escaped)"])
     }
 
+    /// Call it after the tick's commit. Once the node has peers, an entry that lingers could repeat another node's end.
+    func finishTick() {
+        guard !unconfirmed.isEmpty, !isAlone || logs.context.now >= nextTrim, endings.isEmpty,
+            logs.writer.commands.isEmpty, canRaise, logs.state.isServed
+        else { return }
+        nextTrim = logs.context.now + Self.trimInterval
+        unconfirmed.trim(keeping: backlog)
+    }
+
     // MARK: The backlog
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
-        guard logs.hasPeers || hasStarted else { return }
-        journal.update(hasListeners: reporter.hasListeners)
         guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
         rules.handOver()
@@ -188,9 +223,6 @@ final class PresenceOrder: PresenceOrdering {
         if let session = found?.session {
             // One that the log does not know is registered like any other.
             if table.isSettled(session) { flush(session) }
-        } else if !logs.hasPeers {
-            guard logs.node.registry.beginDeparture(of: clientID, from: logs.context.index) else { return }
-            raise(backlog.take(of: clientID, includesOpen: false), epoch: nil)
         } else if entry.recorded == nil, let last = entry.events.last {
             requests.register(
                 clientID, owner: entry.owner, connectedAt: last.connection.connectedAt, hasEnded: true)

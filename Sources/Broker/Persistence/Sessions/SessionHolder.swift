@@ -32,8 +32,10 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private(set) var sessions: [UInt64: Session] = [:]
     /// Grants that wait for another session of the client to end or to arrive.
     private var postponed: Set<UInt64> = []
-    /// Some sessions were opened without the log.
-    private var hasUnregistered = false
+    /// By their ids, the clean sessions that the log does not know. They end with their connections.
+    private var unregistered: [UInt64: Session] = [:]
+    /// The id of the cluster whose log has the shard's sessions, if the node is its only member.
+    private var ownCluster: UInt64?
     /// Monotonic milliseconds until which other nodes may be registering such sessions.
     private var registrationEnd: Int64 = 0
 
@@ -52,7 +54,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private var node: PersistentNode { logs.node }
 
     func removeAll() {
-        sessions = [:]
+        (sessions, unregistered) = ([:], [:])
         unverified.removeAll()
     }
 
@@ -61,7 +63,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     func clientEntered(_ session: Session) -> Bool {
         session.inheritedAt = nil
         guard let held = HeldSession.of(session) else {
-            hasUnregistered = true
+            unregistered[session.id] = session
             return session.expiryInterval == 0
         }
         if !session.isPersistent, session.expiryInterval > 0 {
@@ -124,7 +126,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     }
 
     func delete(_ session: Session) {
-        guard let held = HeldSession.of(session) else { return }
+        guard let held = HeldSession.of(session) else { return unregistered[session.id] = nil }
         // The record outlasts the session, and must not bring a published will back.
         if presence.hasWaitingEvents(session), !unverified.contains(epoch: held.epoch) { save(session) }
         _ = release(session)
@@ -192,14 +194,35 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         unverified.runIfVerified()
     }
 
-    /// Tells the log of the clients that were accepted while it was unavailable, or while the node had no peers.
+    /// Tells the log of the clients that were accepted without it.
     func registerSessions() {
-        guard hasUnregistered, logs.state.isServed, logs.hasPeers else { return }
-        let unregistered = table.settled.filter { $0.registration == nil && $0.connection != nil }
-        hasUnregistered = !unregistered.isEmpty
-        for session in unregistered {
+        guard !unregistered.isEmpty, logs.state.isServed, presence.needsRegistrations else { return }
+        for (_, session) in unregistered.sorted(by: { $0.key < $1.key }) {
             requests.register(session.clientID, owner: session.owner, connectedAt: session.connectedAt)
         }
+    }
+
+    /// Notices that a node which was alone has got another cluster's log. That log imports the persistent sessions. No
+    /// other node knows the clean ones, so their clients stay connected, keep their wills, and are registered again.
+    func followCluster() {
+        let (state, id) = (logs.state, writer.client.cluster)
+        let hasChanged = ownCluster != nil && ownCluster != id
+        if hasChanged || state.hasPeers { ownCluster = nil }
+        if state.isServed, !state.hasPeers { ownCluster = id }
+        guard hasChanged else { return }
+        presence.keepEndings()
+        unverified.runAll()
+        for session in table.settled where !session.isPersistent && session.connection != nil {
+            // A join that fails can bring the previous log back.
+            if let held = release(session) { delete(epoch: held.epoch, reason: .sessionEnded, sentBelow: 0) }
+            keepConnected(session, hasHeir: false)
+        }
+    }
+
+    private func keepConnected(_ session: Session, hasHeir: Bool) {
+        assert(!session.isPersistent && session.registration == nil, "Only a clean session does without the log.")
+        unregistered[session.id] = session
+        presence.repeatStart(of: session, hasHeir: hasHeir)
     }
 
     // MARK: Grants
@@ -240,7 +263,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private func hold(_ session: Session, epoch: UInt64) -> HeldSession {
         assert(session.registration == nil, "A session is held under one epoch at a time.")
         let held = HeldSession(epoch: epoch)
-        (session.registration, sessions[epoch]) = (held, session)
+        (session.registration, sessions[epoch], unregistered[session.id]) = (held, session, nil)
         return held
     }
 
@@ -283,6 +306,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             if session.hasUnretainedWill { session.deadlinesWaitUntil = registrationEnd }
             table.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
         } else if image.status.isPersistent || !requests.isWaiting(session.clientID) {
+            // The client's next connection must not overtake the republished events of its earlier ones.
+            session.hasAnnouncedEnd = presence.hasWaitingEvents(session)
             table.terminate(session, reason: .sessionEnded)
         } else {
             context.counters.sessionsCreated.add(1)
@@ -369,6 +394,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
 
     /// Other nodes have taken over all sessions, and have published their wills.
     func fenced() {
+        followCluster()
         postponed = []
         unverified.removeAll()
         presence.fenced()
@@ -383,8 +409,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
             }
             _ = release(session)
             presence.revoked(epoch: epoch, of: session)
-            presence.repeatStart(of: session)
-            hasUnregistered = true
+            keepConnected(session, hasHeir: true)
         }
     }
 

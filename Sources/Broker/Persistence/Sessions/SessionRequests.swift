@@ -56,7 +56,8 @@ final class SessionRequests: SessionGranting {
         logs.state.isUnavailable && !isClean(packet) ? .serverUnavailable : nil
     }
 
-    /// A node without peers needs the log only for a clean session's will, which its next run publishes after a crash.
+    /// A clean client waits for the log only if another node may have its session, or if its will has to outlast a crash.
+    /// Other clean clients are registered afterwards; see ``SessionHolder/registerSessions()``.
     func mayCreateSession(for packet: ConnectPacket) -> Bool {
         let state = logs.state
         let isRecorded = state.isServed && (state.hasPeers || packet.will != nil)
@@ -87,7 +88,7 @@ final class SessionRequests: SessionGranting {
     func register(_ clientID: String, owner: String?, connectedAt: Int64, hasEnded: Bool = false) {
         var attach = Attach(
             client: Array(clientID.utf8), owner: owner.map { Array($0.utf8) }, shard: UInt8(context.index))
-        (attach.isCleanStart, attach.isAbandoned, attach.connectedAt) = (!hasEnded, hasEnded, connectedAt)
+        (attach.isCleanStart, attach.isAbandoned, attach.connection) = (!hasEnded, hasEnded, .accepted(at: connectedAt))
         let key = ByteString(clientID)
         guard requests[key] == nil else { return }
         let request = Request(attach, now: context.now)
@@ -116,24 +117,22 @@ final class SessionRequests: SessionGranting {
     func refused(_ clientID: String, _ refusal: Attach.Refusal, epoch: UInt64, isHolderUp: Bool) {
         let key = ByteString(clientID)
         guard let request = requests[key] else { return }
-        switch refusal {
-        case .alreadyHeld: request.nextAttempt = context.now + Self.retryInterval
-        case .busy:
+        switch (refusal, request.attach.connection) {
+        case (.alreadyHeld, _): request.nextAttempt = context.now + Self.retryInterval
+        case (.busy, _):
             let isHolderAsked = exchange(&request.attach.epoch, with: epoch) == epoch
             if !isHolderAsked { request.busySince = context.now }
             request.attach.isForced = !isHolderUp || context.now - request.busySince >= Self.handOverTimeout
             request.nextAttempt = context.now + (isHolderAsked && !request.attach.isForced ? 250 : 0)
             advance(request, key)
-        // It answers the registration of an earlier connection.
-        case .stale where request.attach.connectedAt == .max && !request.attach.isAbandoned: break
+        // The refusal answers the registration of an earlier connection.
+        case (.stale, .waiting) where !request.attach.isAbandoned: break
         // The open connection may be a dead node's, so the events keep waiting.
-        case .stale where request.attach.connectedAt != .max && request.attach.isAbandoned && !isHolderUp:
+        case (.stale, .accepted) where request.attach.isAbandoned && !isHolderUp: resume(clientID)
+        case (.otherUser, .accepted(let time)), (.stale, .accepted(let time)):
+            closeUnregistered(clientID, refusal, connectedThrough: time)
             resume(clientID)
-        case .otherUser, .stale:
-            guard request.attach.connectedAt == .max else {
-                closeUnregistered(clientID, refusal, connectedThrough: request.attach.connectedAt)
-                return resume(clientID)
-            }
+        case (.otherUser, .waiting), (.stale, .waiting):
             requests[key] = nil
             guard let (client, packet) = request.waiting.first else { return }
             if refusal == .otherUser { client.refuseSession(packet) } else { client.dropAsStale(packet) }
@@ -177,7 +176,7 @@ final class SessionRequests: SessionGranting {
 
     private func advance(_ request: Request, _ key: ByteString) {
         let (state, waited) = (writer.client.state, context.now - request.since)
-        if request.attach.connectedAt == .max {
+        if request.attach.connection == .waiting {
             // The request speaks for the first client only. The session may also have been granted to another shard.
             guard let (first, packet) = request.waiting.first, first.isAwaitingSession,
                 request.nextAttempt == nil || registry.find(key.text) == nil

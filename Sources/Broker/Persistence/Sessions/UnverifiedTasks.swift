@@ -19,8 +19,9 @@ final class UnverifiedTasks {
     func removeAll() { tasks = [:] }
 
     /// Runs the tasks if the node is served again, or no leader serves any node.
-    func runIfVerified() {
-        guard !tasks.isEmpty, !isUnverified else { return }
+    func runIfVerified() { if !tasks.isEmpty, !isUnverified { runAll() } }
+
+    func runAll() {
         let due = tasks.sorted { $0.key < $1.key }.flatMap(\.value)
         removeAll()
         for task in due { task() }

@@ -150,7 +150,7 @@ final class NodeUpdates: SessionObserver {
             holder?.add(
                 .wanted(
                     epoch: session.epoch, client: client, by: asker, isCleanStart: attach.isCleanStart,
-                    isAccepted: attach.connectedAt != .max),
+                    isAccepted: attach.connection != .waiting),
                 for: session.status.shard)
         }
     }

@@ -29,6 +29,17 @@ package struct Attach: Sendable {
         case stale
     }
 
+    /// The connection that needs the session.
+    package enum Connection: Equatable, Sendable {
+        /// Its CONNACK waits for the session.
+        case waiting
+        /// The node has accepted it without the log, at these milliseconds since 1970. A later connection wins.
+        case accepted(at: Int64)
+    }
+
+    /// The encoding has this in place of a waiting connection's time.
+    private static let waitingTime = Int64.max
+
     package var client: [UInt8]
     /// The authenticated user.
     package var owner: [UInt8]?
@@ -41,8 +52,7 @@ package struct Attach: Sendable {
     package var isForced = false
     /// The client has closed this connection, so it must not take over one that is open.
     package var isAbandoned = false
-    /// For a client that was accepted without the log: a session with a later connection wins.
-    package var connectedAt = Int64.max
+    package var connection = Connection.waiting
 
     package init(client: [UInt8], owner: [UInt8]?, shard: UInt8) {
         (self.client, self.owner, self.shard) = (client, owner, shard)
@@ -51,7 +61,8 @@ package struct Attach: Sendable {
     init(_ input: inout StoredReader) {
         self.init(client: Array(input.counted()), owner: input.optional().map { Array($0) }, shard: input.byte())
         (isCleanStart, isForced, isAbandoned) = (input.flag(), input.flag(), input.flag())
-        (connectedAt, epoch) = (input.integer(), input.integer())
+        if case let time = input.integer(Int64.self), time != Self.waitingTime { connection = .accepted(at: time) }
+        epoch = input.integer()
     }
 
     func append(to buffer: OutputBuffer) {
@@ -59,7 +70,10 @@ package struct Attach: Sendable {
         buffer.append(optional: owner)
         buffer.append(shard)
         for flag in [isCleanStart, isForced, isAbandoned] { buffer.append(flag: flag) }
-        buffer.append(littleEndian: connectedAt)
+        switch connection {
+        case .waiting: buffer.append(littleEndian: Self.waitingTime)
+        case .accepted(let time): buffer.append(littleEndian: time)
+        }
         buffer.append(littleEndian: epoch)
     }
 }

@@ -29,7 +29,8 @@ struct SessionTable {
         let status = session.status
         if session.run == run { return .alreadyHeld }
         if status.owner != nil, status.owner != attach.owner { return .otherUser }
-        if attach.isAbandoned && status.isOnline || status.connectedAt > attach.connectedAt { return .stale }
+        if attach.isAbandoned, status.isOnline { return .stale }
+        if case .accepted(let time) = attach.connection, status.connectedAt > time { return .stale }
         return attach.isForced && attach.epoch == session.epoch ? nil : .busy
     }
 
