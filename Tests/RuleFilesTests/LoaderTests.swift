@@ -103,7 +103,7 @@ struct LoaderTests {
 
     @Test func `only a stored file may call the actions sinks`() {
         let text = """
-            defaults: {sinks: {http: {max_retries: 3}}}
+            defaults: {sinks: {http: {parameters: {max_retries: 3}}}}
             connectors: {http: {c: {url: http://h}}}
             sinks: {http: {a: {connector: c}}}
             rules: {r: {sql: SELECT * FROM "t", actions: ["http:a"]}}

@@ -209,10 +209,10 @@ def test_a_database_s_secret_is_masked_and_kept_in_each_form(api, name):
         check_secret(api, f"rules/{rule}", ["actions"])
 
 
-def test_the_values_that_release_0_3_showed_are_shown(api):
+def test_a_viewer_gets_plain_settings_and_only_the_times_of_the_metadata(api):
     viewer, note = api.role("viewer"), {"x-note": "text"}
     payload = {"password_changed": "${payload.changed}", "bearer_type": "lte", "secret_level": 3}
-    webhook = {"url": f"http://{HERE}", "format": "plain", "buffer": {"drain": "oldest_first"}, "retry": note}
+    webhook = {"url": f"http://{HERE}", "buffer": {"drain": "oldest_first"}, "retry": note}
     actions = [
         {"webhook": webhook},
         {"kafka": {"bootstrap_hosts": HERE, "topic": "t", "max_inflight": 10}},
@@ -223,8 +223,8 @@ def test_the_values_that_release_0_3_showed_are_shown(api):
     assert api.get("rules/old")["actions"] == actions
     viewed = viewer.post("operations/objects.show", {"kind": "rule", "type": "", "name": "old"})["definition"]
     assert viewed["actions"][:2] == actions[:2]
-    hidden = {"auth": {"type": "t", "pin": MASK}, "url": "http://wiki", "owner": MASK}
-    assert {name: viewed["metadata"][name] for name in metadata} == metadata | hidden
+    assert {name: viewed["metadata"][name] for name in metadata} == dict.fromkeys(metadata, MASK)
+    assert viewer.get("rules/old")["created_at"] == api.get("rules/old")["created_at"]
 
 
 def test_a_probe_finds_the_secret_of_one_of_two_actions_on_a_server(api):
