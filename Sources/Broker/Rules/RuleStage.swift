@@ -29,6 +29,8 @@ final class RuleStage {
     /// The one test of the message path: something may be denied, or a rule wants to hear of each decision.
     private(set) var watchesAccess = false
     private(set) var hasRules = false
+    /// How many sets of rules the shard has taken over.
+    private(set) var installCount = 0
     /// Whether an action replies, so that Response Topics have to be authorized.
     var hasReplies: Bool { sets.hasReplies }
 
@@ -57,6 +59,7 @@ final class RuleStage {
     func install(_ snapshot: RuleSnapshot) {
         handOver()
         hasRules = !snapshot.rules.isEmpty
+        installCount += 1
         sets.install(snapshot)
         pending.install(snapshot)
         republishCheck.install(snapshot.checks)

@@ -16,6 +16,8 @@ final class PresenceOrder: PresenceOrdering {
     private static let trimInterval: Int64 = 400
     /// Milliseconds in which a cluster ends the connections of a node that has left, even if it needs an election first.
     private static let takeoverTime: Int64 = 4000
+    /// Milliseconds after a join in which the next set of rules counts as the one that the cluster had.
+    private static let rulesTime: Int64 = 60_000
 
     let unconfirmed: UnconfirmedEvents
     /// They retain this component. ``PersistenceRoles`` sets them before the first tick.
@@ -36,6 +38,8 @@ final class PresenceOrder: PresenceOrdering {
     private var nextTrim: Int64 = 0
     /// Monotonic milliseconds until which the cluster that the node has left may speak for its clients.
     private var takeoverEnd = Int64.min
+    /// The sessions that have outlasted a join, until the cluster's rules have arrived.
+    private var joined: (sessions: [Session], installCount: Int, until: Int64)?
 
     init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
         (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
@@ -62,7 +66,7 @@ final class PresenceOrder: PresenceOrdering {
     private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || isAlone) }
 
     func removeAll() {
-        endings = [:]
+        (endings, joined) = ([:], nil)
         unconfirmed.removeAll()
     }
 
@@ -132,7 +136,7 @@ final class PresenceOrder: PresenceOrdering {
     /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
     /// - Parameter session: of the last event, if that is a start.
     private func raise(_ events: [PresenceEvent], epoch: UInt64?, of session: Session? = nil) {
-        guard !isAlone else {
+        guard isAlone else {
             return rules.withRequiredEpoch(epoch ?? 0) { for event in events { reporter.raise(event, epoch: epoch) } }
         }
         guard reporter.hasListeners else { return }
@@ -176,6 +180,20 @@ final class PresenceOrder: PresenceOrdering {
         reporter.connected(connection, session, isRepeated: hasHeir)
     }
 
+    /// The cluster's rules can arrive after its log. The sessions' starts are then raised once more, for those rules.
+    func awaitRules(for sessions: [Session]) {
+        joined = (sessions, rules.installCount, logs.context.now + Self.rulesTime)
+    }
+
+    private func followRules() {
+        guard let (sessions, installCount, until) = joined else { return }
+        if logs.context.now >= until { return joined = nil }
+        guard installCount != rules.installCount else { return }
+        joined = nil
+        let raised = sessions.filter { !hasWaitingEvents($0) }
+        scheduler.resume { [unowned self] in for session in raised { repeatStart(of: session, hasHeir: false) } }
+    }
+
     /// The log knows of a later connection, whose start has been raised.
     func discardEvents(of clientID: String, connectedThrough time: Int64) {
         guard backlog.removeEvents(of: clientID, connectedThrough: time) else { return }
@@ -186,6 +204,7 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it after the tick's commit. Once the node has peers, an entry that lingers could repeat another node's end.
     func finishTick() {
+        followRules()
         guard !unconfirmed.isEmpty, !isAlone || logs.context.now >= nextTrim, endings.isEmpty,
             logs.writer.commands.isEmpty, canRaise, logs.state.isServed
         else { return }

@@ -212,7 +212,9 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         guard hasChanged else { return }
         presence.keepEndings()
         unverified.runAll()
-        for session in table.settled where !session.isPersistent && session.connection != nil {
+        let clean = table.settled.filter { !$0.isPersistent && $0.connection != nil }
+        presence.awaitRules(for: clean)
+        for session in clean {
             // A join that fails can bring the previous log back.
             if let held = release(session) { delete(epoch: held.epoch, reason: .sessionEnded, sentBelow: 0) }
             keepConnected(session, hasHeir: false)
