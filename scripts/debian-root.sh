@@ -43,7 +43,7 @@ enter() {
     hash -r
     umount --lazy /mnt
     cd /src
-    unset MAKEFLAGS MAKELEVEL CI
+    unset MAKEFLAGS MAKELEVEL
     rm -rf data
     : >/tmp/run.log
     make run >>/tmp/run.log 2>&1 &

@@ -14,7 +14,8 @@ SWIFT = """#!/bin/sh
 case "$*" in *"-c release"*) kind=release ;; *) kind=debug ;; esac
 [ ! -e broken ] || exit 1
 echo "$*" >arguments
-mkdir -p .build/$kind
+mkdir -p .build/$kind/Assertions.build
+case "$*" in *-whole-module-optimization*) ;; *) touch .build/$kind/Assertions.build/Assert.swiftdeps ;; esac
 printf '#!/bin/sh\\necho %s\\n' $kind | install /dev/stdin .build/$kind/sluice
 """
 SOURCES = "Package.swift Plugins/a Sources/a Dashboard/a docs/guide/a docs/reference/a README.md README.zh-CN.md"
@@ -25,7 +26,7 @@ def make(tmp_path):
     """Runs the real Makefile in a small tree, with a stand-in for the compiler."""
     shutil.copy(ROOT / "Makefile", tmp_path)
     shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
-    files = dict.fromkeys([*SOURCES.split(), "data/wal"], "") | {"swift": SWIFT, "scripts/setup.sh": "#!/bin/sh\n"}
+    files = dict.fromkeys([*SOURCES.split(), "Tests/a", "data/wal"], "") | {"swift": SWIFT, "scripts/setup.sh": "#!/bin/sh\n"}
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
@@ -49,11 +50,22 @@ def test_run_takes_the_optimised_binary_only_while_it_is_up_to_date(make, tmp_pa
     assert make("run").endswith("debug\n")
 
 
-def test_the_quick_build_has_flags_of_its_own_only_in_ci(make, tmp_path):
+def test_whole_modules_are_compiled_until_the_first_edit(make, tmp_path):
+    for target in ("run", "test-build"):
+        make(target)
+        assert "-whole-module-optimization" in (tmp_path / "arguments").read_text()
+    (tmp_path / "Sources/New.swift").touch()
+    os.utime(tmp_path / ".build/debug/sluice", (0, 0))
+    for _ in range(2):
+        make("test-build")
+        assert (tmp_path / "arguments").read_text() == "build --build-tests\n"
+
+
+def test_a_clone_with_edits_starts_with_an_incremental_build(make, tmp_path):
+    subprocess.run(["git", "init", "--quiet"], cwd=tmp_path, check=True)
+    (tmp_path / "Sources/New.swift").touch()
     make("test-build")
     assert (tmp_path / "arguments").read_text() == "build --build-tests\n"
-    assert make("run", "CI=true").endswith("debug\n")
-    assert "-whole-module-optimization" in (tmp_path / "arguments").read_text()
 
 
 def test_sudo_does_not_install_an_outdated_binary(make, tmp_path):
