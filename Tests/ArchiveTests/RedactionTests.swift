@@ -94,7 +94,10 @@ import Testing
     }
 
     @Test func `a text with more layers of escapes than are decoded is not stored`() throws {
-        #expect(try stored("%" + String(repeating: "25", count: 100_000) + "70in=1") == ("", true))
+        #expect(
+            try stored("%" + String(repeating: "25", count: TestSize.count(1000, full: 100_000)) + "70in=1") == (
+                "", true
+            ))
     }
 
     @Test(arguments: [

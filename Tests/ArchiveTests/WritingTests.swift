@@ -1,6 +1,7 @@
 import Archive
 import Buffers
 import Foundation
+import TestSupport
 import Testing
 
 @Suite struct ArchiveWritingTests {
@@ -155,7 +156,7 @@ import Testing
         for by in [nil] + ArchiveTally.Dimension.allCases {
             #expect(try tally(finished, ArchiveFilter(), .init(by: by, every: 3_600_000)).rowsRead == 0)
         }
-        for round in 0..<80 {
+        for round in 0..<TestSize.count(25, full: 80) {
             var filter = ArchiveFilter()
             let sample = events[.random(in: events.indices, using: &random)]
             func chance() -> Bool { Int.random(in: 0..<4, using: &random) == 0 }

@@ -2,6 +2,7 @@ import Broker
 import Buffers
 import MQTTCodec
 import Storage
+import TestSupport
 import Testing
 
 @Suite struct SessionMoveTests {
@@ -45,7 +46,7 @@ import Testing
                     }
                 }
             }
-            for _ in 0..<200 {
+            for _ in 0..<TestSize.count(40, full: 200) {
                 burst()
                 let next = try TestClient(port: port, state: state)
                 next.connect("hopper", cleanStart: false, expiry: 3600)

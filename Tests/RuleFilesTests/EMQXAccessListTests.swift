@@ -117,7 +117,7 @@ struct `An imported access list` {
     func `never allows what EMQX denies`(seed: UInt64, emqx: (version: String, matchesDollar: [Bool])) throws {
         var random = SplitMix(state: seed)
         var counts = (emqx: 0, both: 0)
-        for _ in 0..<60 {
+        for _ in 0..<TestSize.count(20, full: 60) {
             let rules = (0..<Int.random(in: 1...5, using: &random)).map { _ in
                 (
                     allows: Bool.random(using: &random),
@@ -141,7 +141,9 @@ struct `An imported access list` {
                 if decision == true { counts.both += 1 }
             }
         }
-        #expect(counts.both > 100 && counts.both * 2 > counts.emqx, "most of what EMQX allows is allowed: \(counts)")
+        #expect(
+            counts.both > TestSize.count(33, full: 100) && counts.both * 2 > counts.emqx,
+            "most of what EMQX allows is allowed: \(counts)")
     }
 
     @Test(arguments: [("5.8.1", true, false), ("5.8.2", false, nil), ("5", false, false), ("latest", false, false)])

@@ -7,7 +7,7 @@ import Testing
 /// Damaged HOCON, JSON, access lists, Compose files and tables: each is imported, or refused with a place. A short form by default;
 /// `make fuzz` asks for more rounds, and `FUZZ_SEED` repeats a run.
 struct `Fuzz of the EMQX importer` {
-    private let rounds = TestSize.count(150, full: 2_000)
+    private let rounds = TestSize.count(80, full: 2_000)
     private let seed = TestSize.seed
 
     init() { print("FUZZ_SEED=\(seed)") }

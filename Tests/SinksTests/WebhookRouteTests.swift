@@ -4,6 +4,7 @@ import RowQueue
 import RuleEngine
 import Sinks
 import Synchronization
+import TestSupport
 import Testing
 
 /// What 404, 405 and redirects mean for a webhook's rows.
@@ -111,7 +112,7 @@ import Testing
         rig.drain()
     }
 
-    @Test(arguments: Shape.all, [0..<1, 20..<21, 20..<25, 79..<80])
+    @Test(arguments: Shape.all, TestSize.count([0..<1, 20..<25], full: [0..<1, 20..<21, 20..<25, 79..<80]))
     func `refused rows among accepted ones become dead letters`(shape: Shape, bad: Range<Int>) async throws {
         let service = Service()
         let receiver = try service.start { bad.contains($0.n) }

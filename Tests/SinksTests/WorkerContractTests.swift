@@ -3,6 +3,7 @@ import Foundation
 import RuleEngine
 import Sinks
 import Synchronization
+import TestSupport
 import Testing
 
 /// What the worker does for any sink, seen through one whose verdicts a test decides.
@@ -14,7 +15,8 @@ import Testing
 
         func write(_ batch: SinkBatch, completion: WriteCompletion) {
             let numbers = (0..<batch.count).map { index in
-                Int(String(decoding: batch[index].body.filter { $0 >= 0x30 && $0 <= 0x39 }, as: UTF8.self)) ?? -1
+                Int(String(decoding: batch[index].body.prefix(32).filter { $0 >= 0x30 && $0 <= 0x39 }, as: UTF8.self))
+                    ?? -1
             }
             completion(script(numbers, batch.attempt))
         }
@@ -259,14 +261,17 @@ import Testing
         try send(rig, 1..<2, client: "stuck")
         await eventually(60, "an attempt") { rig.counters.retried > 0 }
         let before = Self.residentBytes
+        // Both forms send about 100 MB: the short one in few large rows, the full one in many small rows.
+        let rows = TestSize.count(10, full: 500)
+        let padding = RowValue.text(String(repeating: "x", count: TestSize.count(5000, full: 0)))
         for _ in 0..<2000 {
-            for _ in 0..<500 { try rig.append([("n", .number(2))], client: "busy", rule: "r") }
+            for _ in 0..<rows { try rig.append([("n", .number(2)), ("p", padding)], client: "busy", rule: "r") }
             try send(rig, 3..<4, client: "stuck")
             if rig.worker.status().bufferedBytes > 8 << 20 {
                 await eventually(60, "room") { rig.worker.status().bufferedBytes < 1 << 20 }
             }
         }
-        await eventually(60, "the others") { rig.counters.success == 1_000_000 }
+        await eventually(60, "the others") { rig.counters.success == 2000 * rows }
         #expect(rig.counters.queuing + rig.counters.inflight == 2001)
         #expect(Self.residentBytes - before < 60 << 20, "\((Self.residentBytes - before) >> 20) MiB")
         rig.drain(0.1)

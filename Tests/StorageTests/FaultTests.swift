@@ -2,6 +2,7 @@ import Buffers
 import Glibc
 import Storage
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite struct FaultTests {
@@ -71,7 +72,7 @@ import Testing
             defer { again.close() }
             #expect(report.findings.filter { $0.isLoss }.isEmpty, "call \(call): \(report.findings)")
             #expect(try life.matches(again), "call \(call) of \(files.calls), \(files.trace.last ?? "")")
-            call += call < 150 ? 1 : 7
+            call += call < TestSize.count(50, full: 150) ? 1 : 7
         }
         #expect(call > 100)
     }

@@ -1,6 +1,7 @@
 import Buffers
 import Glibc
 import Storage
+import TestSupport
 import Testing
 
 /// Random operations on two queues of many index pages, and what these should hold.
@@ -112,7 +113,7 @@ private struct LongQueueDriver {
         return queue
     }
 
-    @Test(arguments: 1...6)
+    @Test(arguments: 1...TestSize.count(3, full: 6))
     func `long queues match a model through compaction, snapshots and restarts`(_ seed: Int) throws {
         var directory = TemporaryDirectory()
         var driver = LongQueueDriver(seed: seed)

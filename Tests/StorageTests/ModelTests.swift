@@ -1,6 +1,7 @@
 import Buffers
 import Glibc
 import Storage
+import TestSupport
 import Testing
 
 /// What the store should hold, and random operations on both.
@@ -111,7 +112,8 @@ struct StoreDriver {
 
 @Suite struct ModelTests {
     /// Small segments, so that compaction and rolling happen all the time.
-    @Test(arguments: 1...12) func `random operations, copies of the directory at random instants and restarts`(
+    @Test(arguments: 1...TestSize.count(3, full: 12))
+    func `random operations, copies of the directory at random instants and restarts`(
         _ seed: Int
     ) throws {
         var directory = TemporaryDirectory()

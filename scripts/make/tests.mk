@@ -85,7 +85,7 @@ smoke-scenarios:
 	    $(SCENARIOS)/{offline-session-outlives-its-core,recovery-keeps-the-sessions,unfit-leader-has-a-stalled-disk}.case
 
 smoke-seeds:
-	timeout 1800 $(QUICK_SIMULATION) 1 2 $(KNOWN_FAILURES)
+	timeout 1800 $(QUICK_SIMULATION) 4 5 $(KNOWN_FAILURES)
 
 .PHONY: test-all test-integration test-dashboard test-simulation test-scenarios
 test-all: build-all setup-all ## run all process tests on the optimised build, with real databases, a browser and the simulation

@@ -7,7 +7,7 @@ import Windows
 /// Damaged statements, templates and payloads: nothing may trap or hang. A
 /// short form by default; `make fuzz` asks for more rounds, and `FUZZ_SEED` repeats a run.
 @Suite(.serialized) struct `Fuzz of rules` {
-    private let rounds = TestSize.count(1_000, full: 40_000)
+    private let rounds = TestSize.count(500, full: 40_000)
     private let seed = TestSize.seed
 
     init() { print("FUZZ_SEED=\(seed)") }

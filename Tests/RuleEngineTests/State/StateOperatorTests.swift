@@ -1,4 +1,5 @@
 import RuleEngine
+import TestSupport
 import Testing
 import Windows
 
@@ -29,7 +30,7 @@ import Windows
         return settings
     }
 
-    @Test(arguments: 0..<3) func `a restart changes no result`(seed: UInt64) throws {
+    @Test(arguments: 0..<TestSize.count(1 as UInt64, full: 3)) func `a restart changes no result`(seed: UInt64) throws {
         let warm = "SELECT clientid, payload.v AS v FROM t WHERE v > 2"
         let rules =
             try (Self.statements + Self.laterStatements).map { try StateBench.rule($0) }
