@@ -58,7 +58,7 @@ package struct ClusterSummary: ControlMessage {
         @Nullable package var failure: String?
         /// Null if the node has not answered.
         @Nullable package var sessionLog: SessionLogRecord?
-        /// Absent if they are unknown: the node is down, or is held at feature level 7.
+        /// They are absent while the node is down.
         package var facts: FactsRecord?
 
         private enum CodingKeys: String, CodingKey {

@@ -8,15 +8,15 @@ import Replication
 /// to hold the session, the events wait in the ``PresenceBacklog``.
 ///
 /// A node that is alone cannot lose a session, so its events need not wait for the log. Their rows are in its own WAL, where
-/// ``UnconfirmedEvents`` stands in for the record until the log has confirmed that.
+/// ``UnconfirmedEvents`` keeps them until the log has confirmed the record.
 final class PresenceOrder: PresenceOrdering {
     /// The clients whose events one tick raises.
     private static let stepSize = 1000
-    /// Milliseconds between the trims of the unconfirmed events, on a node that is alone.
+    /// A node that is alone trims its unconfirmed events at this interval, in milliseconds.
     private static let trimInterval: Int64 = 400
-    /// Milliseconds in which a cluster ends the connections of a node that has left, even if it needs an election first.
+    /// A cluster ends the connections of a node that has left within this many milliseconds, even after an election.
     private static let takeoverTime: Int64 = 4000
-    /// Milliseconds after a join in which the next set of rules counts as the one that the cluster had.
+    /// Rules that arrive within this many milliseconds of a join count as those that the cluster had.
     private static let rulesTime: Int64 = 60_000
 
     let unconfirmed: UnconfirmedEvents
@@ -34,11 +34,11 @@ final class PresenceOrder: PresenceOrdering {
     private var endings: [UInt64: (clientID: String, delete: () -> Void)] = [:]
     /// The clients that the current pass over the backlog has not reached.
     private var due: [String] = []
-    /// Monotonic milliseconds at which the unconfirmed events are trimmed next.
+    /// The next trim is due at this monotonic time, in milliseconds.
     private var nextTrim: Int64 = 0
-    /// Monotonic milliseconds until which the cluster that the node has left may speak for its clients.
+    /// Until this monotonic time, in milliseconds, the cluster that the node has left may raise events for its clients.
     private var takeoverEnd = Int64.min
-    /// The sessions that have outlasted a join, until the cluster's rules have arrived.
+    /// These sessions have outlasted a join, and wait for the cluster's rules.
     private var joined: (sessions: [Session], installCount: Int, until: Int64)?
 
     init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
@@ -50,10 +50,10 @@ final class PresenceOrder: PresenceOrdering {
     /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
     private var hasStarted: Bool { !logs.node.isStartingUp }
 
-    /// Whether no other node can speak for a client.
+    /// While the node is alone, no other node can raise an event for a client.
     private var isAlone: Bool { !logs.hasPeers }
 
-    /// Whether the log has to learn of the connections that were accepted without it.
+    /// A node that is alone registers the connections that it accepted without the log only if something listens.
     var needsRegistrations: Bool { !isAlone || reporter.hasListeners && !logs.state.refusesWrites }
 
     /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
@@ -191,7 +191,9 @@ final class PresenceOrder: PresenceOrdering {
         guard installCount != rules.installCount else { return }
         joined = nil
         let raised = sessions.filter { !hasWaitingEvents($0) }
-        scheduler.resume { [unowned self] in for session in raised { repeatStart(of: session, hasHeir: false) } }
+        scheduler.resume { [unowned self] in
+            for session in raised where table.isSettled(session) { repeatStart(of: session, hasHeir: false) }
+        }
     }
 
     /// The log knows of a later connection, whose start has been raised.

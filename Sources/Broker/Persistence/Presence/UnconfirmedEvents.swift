@@ -4,9 +4,9 @@ import JSONTree
 import RowQueue
 import Storage
 
-/// The connection events whose rows are in the node's own WAL, until the session log has confirmed the change of the
-/// session's record. The two stores share no commit, so a crash between them would otherwise lose or repeat an end.
-/// Confined to its shard. [ADR-0067]
+/// This table keeps each connection event whose rows are in the node's own WAL, until the session log has confirmed the
+/// change of the session's record. The two stores share no commit, so a crash between them would otherwise lose or repeat
+/// an end. Only its shard uses it. [ADR-0067]
 ///
 ///     the hash of the client id and peer name (8) · connected at (8) → client id · user name · attributes · connection
 ///
@@ -14,7 +14,7 @@ import Storage
 final class UnconfirmedEvents {
     private struct Entry {
         let clientID: String
-        /// The session of an open connection, if the log did not know it at the start. Such a session stays on its shard.
+        /// This is set if the log did not know the open connection's session at the start. Such a session stays on its shard.
         var session: Session?
 
         var isUnregistered: Bool { session.map { $0.registration == nil && !$0.isTerminated } ?? false }
@@ -23,10 +23,12 @@ final class UnconfirmedEvents {
     private static let table: UInt32 = 12
 
     private let logs: ShardLogs
-    /// The entries that the table has for this shard, without those whose confirmation is awaited.
+    /// The table has these entries for this shard, and also those that a trim waits for.
     private var entries: [[UInt8]: Entry] = [:]
-    /// The keys that the previous run has left.
+    /// The previous run has left these keys.
     private var recoveredKeys: Set<[UInt8]> = []
+    /// One trim runs at a time. Otherwise the first could delete an end whose batch only the second waits for.
+    private var isTrimming = false
 
     init(_ logs: ShardLogs) { self.logs = logs }
 
@@ -50,7 +52,7 @@ final class UnconfirmedEvents {
         return ends.sorted { $0.connection.connectedAt < $1.connection.connectedAt }
     }
 
-    /// Whether the previous run has left the connection here. A session's record that has it too must not end it again.
+    /// A session's record must not end a connection again that the previous run has left here.
     func wasRecovered(_ event: PresenceEvent) -> Bool {
         !recoveredKeys.isEmpty && recoveredKeys.contains(Self.key(of: event))
     }
@@ -78,9 +80,11 @@ final class UnconfirmedEvents {
     func trim(keeping backlog: PresenceBacklog) {
         assert(logs.writer.commands.isEmpty, "The changes of the records have been submitted.")
         let due = entries.filter { !$0.value.isUnregistered && backlog[$0.value.clientID] == nil }
-        guard !due.isEmpty else { return }
+        guard !due.isEmpty, !isTrimming else { return }
+        isTrimming = true
         for key in due.keys { entries[key] = nil }
         logs.holds.add(walSequence: 0, batch: logs.writer.lastBatch) { [unowned self] isCommitted in
+            isTrimming = false
             for (key, entry) in due where entries[key] == nil {
                 if isCommitted { delete(key) } else { entries[key] = entry }
             }

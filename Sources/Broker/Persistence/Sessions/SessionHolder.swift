@@ -32,10 +32,12 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private(set) var sessions: [UInt64: Session] = [:]
     /// Grants that wait for another session of the client to end or to arrive.
     private var postponed: Set<UInt64> = []
-    /// By their ids, the clean sessions that the log does not know. They end with their connections.
+    /// The log does not know these clean sessions, so they end with their connections. The keys are their ids.
     private var unregistered: [UInt64: Session] = [:]
-    /// The id of the cluster whose log has the shard's sessions, if the node is its only member.
+    /// This cluster's log has the shard's sessions. It is nil unless the node is the only member.
     private var ownCluster: UInt64?
+    /// The log from before a join still has these sessions. Their epochs would name other sessions in any other log.
+    private var leftBehind: (cluster: UInt64, epochs: [UInt64])?
     /// Monotonic milliseconds until which other nodes may be registering such sessions.
     private var registrationEnd: Int64 = 0
 
@@ -206,19 +208,21 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// other node knows the clean ones, so their clients stay connected, keep their wills, and are registered again.
     func followCluster() {
         let (state, id) = (logs.state, writer.client.cluster)
-        let hasChanged = ownCluster != nil && ownCluster != id
-        if hasChanged || state.hasPeers { ownCluster = nil }
+        // A join that fails can bring the previous log back.
+        if let (cluster, epochs) = leftBehind, cluster == id {
+            leftBehind = nil
+            for epoch in epochs { delete(epoch: epoch, reason: .sessionEnded, sentBelow: 0) }
+        }
+        let previous = ownCluster == id ? nil : ownCluster
+        if previous != nil || state.hasPeers { ownCluster = nil }
         if state.isServed, !state.hasPeers { ownCluster = id }
-        guard hasChanged else { return }
+        guard let previous else { return }
         presence.keepEndings()
         unverified.runAll()
         let clean = table.settled.filter { !$0.isPersistent && $0.connection != nil }
         presence.awaitRules(for: clean)
-        for session in clean {
-            // A join that fails can bring the previous log back.
-            if let held = release(session) { delete(epoch: held.epoch, reason: .sessionEnded, sentBelow: 0) }
-            keepConnected(session, hasHeir: false)
-        }
+        leftBehind = (previous, clean.compactMap { release($0)?.epoch })
+        for session in clean { keepConnected(session, hasHeir: false) }
     }
 
     private func keepConnected(_ session: Session, hasHeir: Bool) {
