@@ -27,7 +27,7 @@ struct Publication {
     /// The message's one heap copy, if a receiver has needed it.
     private(set) var sharedCopy: Message?
     var storage: StorageEffect = []
-    /// Whether a session on this shard has taken the message, or counted its own drop of it.
+    /// It is set once a session on this shard has taken the message, or has counted its own drop of it.
     var isTaken = false
 
     /// - Parameter message: the heap copy, if there is one already.

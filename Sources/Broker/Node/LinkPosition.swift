@@ -5,7 +5,7 @@ import Mesh
 package struct LinkPosition: Codable, Sendable {
     let node: String
     let posted, acknowledged: Int
-    /// Whether this node has received the routes and retained messages that the other one had when the link came up.
+    /// It is true once this node has received the routes and retained messages that the other one had when the link came up.
     let synced: Bool
 }
 

@@ -29,7 +29,7 @@ final class RuleStage {
     /// The one test of the message path: something may be denied, or a rule wants to hear of each decision.
     private(set) var watchesAccess = false
     private(set) var hasRules = false
-    /// How many sets of rules the shard has taken over.
+    /// It rises with each set of rules that the shard takes over.
     private(set) var installCount = 0
     /// Whether an action replies, so that Response Topics have to be authorized.
     var hasReplies: Bool { sets.hasReplies }

@@ -47,7 +47,7 @@ final class RetainedSync: Sendable {
     /// The linked nodes with which both directions are done.
     var syncedPeers: Int { state.withLock { $0.peers.values.count { $0.hasSentAll && $0.hasOurs } } }
 
-    /// Whether the node's end marker has come, even if this node had no room for all entries before it.
+    /// It is true once the node's end marker has come, even if this node had no room for all entries before it.
     func hasAnswer(of peer: MeshPeer) -> Bool { state.withLock { $0.peers[peer.slot]?.isAnswering == false } }
 
     var coresLackingOurs: [String] {

@@ -6,7 +6,7 @@ import Synchronization
 final class SessionLogAlarms: Sendable {
     private struct Condition {
         let alarm: AlarmType<String>
-        /// Milliseconds for which the condition must hold.
+        /// The condition must hold for this many milliseconds.
         let delay: Int64
         let holds: @Sendable (SessionLogState) -> Bool
         var since: Int64?

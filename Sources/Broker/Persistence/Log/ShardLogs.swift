@@ -11,7 +11,7 @@ final class ShardLogs: MessageQueuing {
     let holds = OutputHolds()
     /// Nil with `durability: none`.
     var local: LocalWrites?
-    /// Whether a batch of this tick has left already, on which completions may depend.
+    /// It is set once a batch of this tick has left, because completions may depend on that batch.
     var hasSubmitted = false
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
