@@ -111,9 +111,18 @@ enum Input {
     /// `-` reads a line from standard input, so that no list of processes shows the password.
     static func password(_ argument: String) throws(ControlError) -> String {
         guard argument == "-" else { return argument }
-        let line = isatty(0) == 1 ? getpass("Password: ").map { String(cString: $0) } : readLine(strippingNewline: true)
-        guard let line, !line.isEmpty else { throw ControlError(.invalid, "there is no password on standard input") }
-        return line
+        var line: [UInt8] = []
+        if isatty(0) == 1 {
+            line += getpass("Password: ").map { String(cString: $0) }?.utf8 ?? "".utf8
+        } else {
+            while let byte = UInt8(exactly: getchar()), byte != 0x0A { line.append(byte) }
+        }
+        do { line = try TextDecoding.utf8(line) } catch {
+            throw ControlError(.invalid, "the password \(error.cause)\nNext: give it as UTF-8")
+        }
+        if line.last == 0x0D { line.removeLast() }
+        guard !line.isEmpty else { throw ControlError(.invalid, "there is no password on standard input") }
+        return String(decoding: line, as: UTF8.self)
     }
 
     /// Everything up to the end of standard input, which may also be a socket: `/dev/stdin` cannot open one.
