@@ -12,7 +12,7 @@ import time
 import pytest
 
 from support.access import ANY_NAME, BUILT_IN, acl, connack, suback, token
-from support.broker import free_port, run_sluice
+from support.broker import binary, free_port, run_sluice
 from support.certificates import make_certificates
 from support.live_files import stored_bytes
 from support.mqtt import (CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text,
@@ -47,6 +47,15 @@ def test_built_in_users_can_be_saved_and_brought_to_another_node(sluice, tmp_pat
         assert connack(broker.port, username="ann", password="pw") == 0
         assert {"User": "ann", "Superuser": "yes"} in table_rows(broker.ctl("users", "list").stdout)
         assert connack(broker.port, username="ann", password="other") == 0x86
+
+
+def test_a_piped_password_loses_its_byte_order_mark_and_must_be_text(sluice):
+    broker = sluice({"authentication": [BUILT_IN]})
+    command = [binary(), "ctl", "--config", str(broker.config), "users", "add", "ann", "-"]
+    refused = subprocess.run(command, input=b"caf\xe9\n", capture_output=True, env=broker.environment, timeout=60)
+    assert refused.returncode != 0 and b"is not UTF-8 text" in refused.stderr
+    subprocess.run(command, input=b"\xef\xbb\xbfs3cret\r\n", check=True, env=broker.environment, timeout=60)
+    assert connack(broker.port, username="ann", password="s3cret") == 0
 
 
 def test_built_in_users_come_from_the_command_line_and_survive_a_restart(sluice):
