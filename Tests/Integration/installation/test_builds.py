@@ -26,7 +26,8 @@ def make(tmp_path):
     """Runs the real Makefile in a small tree, with a stand-in for the compiler."""
     shutil.copy(ROOT / "Makefile", tmp_path)
     shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
-    files = dict.fromkeys([*SOURCES.split(), "Tests/a", "data/wal"], "") | {"swift": SWIFT, "scripts/setup.sh": "#!/bin/sh\n"}
+    files = dict.fromkeys([*SOURCES.split(), "Tests/a", "data/wal"], "")
+    files |= {"swift": SWIFT, "scripts/setup.sh": "#!/bin/sh\n"}
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)

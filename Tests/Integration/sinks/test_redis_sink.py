@@ -390,7 +390,8 @@ def test_the_api_probes_creates_and_tests_an_action(sluice, server, reader):
     api.post("actions_probe", action, status=204)
     api.post("actions", action, status=201)
     wait_for(lambda: api.get("actions/redis:a")["status"] == "connected")
-    assert node.ctl_json("actions", "test", "redis:a", "--row", '{"payload": "7"}')["response"]["outcome"] == "delivered"
+    tested = node.ctl_json("actions", "test", "redis:a", "--row", '{"payload": "7"}')
+    assert tested["response"]["outcome"] == "delivered"
     assert reader.lrange("list", 0, -1) == [b"7"]
     assert api.get("connectors/redis:c")["parameters"]["password"] == MASK
     moved = login | {"server": f"127.0.0.1:{free_port()}", "password": MASK}
