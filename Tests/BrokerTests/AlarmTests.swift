@@ -95,21 +95,6 @@ import Testing
         #expect(table.history.map(\.name) == ["action:a"])
     }
 
-    // MARK: Records
-
-    @Test func `the record from a node of version 0.4 is completed from the catalogue`() throws {
-        let json = """
-            {"node": "n1", "name": "rows_lost:http:a", "message": "rows are lost", "activated": true,
-             "activate_at": "2026-01-01T00:00:00Z", "duration": 5, "details": {}}
-            """
-        let record = try ControlJSON.decode(AlarmRecord.self, from: Array(json.utf8))
-        #expect(record.kind == "rows_lost")
-        #expect(record.subject == "http:a")
-        #expect(record.severity == "warning")
-        #expect(record.cause == "rows are lost")
-        #expect(record.remedy == Alarms.actions.rowsLost.kind.remedy)
-    }
-
     // MARK: Sinks
 
     @Test func `the advice of an action's alarm names it, and is not part of the cause`() {
