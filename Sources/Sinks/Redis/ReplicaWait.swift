@@ -10,7 +10,7 @@ import RowQueue
 final class ReplicaWait {
     /// The milliseconds of lag after which transfers fail.
     private static let maxLag: Int64 = 3000
-    /// Of the remembered rows that have not come again, as after `actions skip`.
+    /// At most this many remembered rows are kept that have not come again, as after `actions skip`.
     private static let maxLeftOver = 65_535
 
     /// Why the last wait has failed. No further row is sent meanwhile.

@@ -37,7 +37,7 @@ package struct ObjectRecord: ControlMessage {
     /// `file:line`; nil for an object that the API may change.
     package var origin: String?
     package var definition: JSONValue
-    /// Of its SQL and templates; nil for a connector or a source.
+    /// Its SQL and templates have this version. It is nil for a connector or a source.
     package var version: Int?
     /// Changes with the definition.
     package var revision: String
