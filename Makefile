@@ -33,12 +33,13 @@ SWIFT_BUILD := env $(UNSET) $(MALLOC) $(EMBEDDED) $(SWIFT) build
 RELEASE_BUILD := $(SWIFT_BUILD) -c release -debug-info-format $(DEBUG_INFO)
 # A clone without edits compiles whole modules, which takes less time but is not incremental. From the first edit on, the quick
 # build is incremental and has no flags here, so that plain `swift build` shares it.
-WHOLE_MODULES := -debug-info-format $(DEBUG_INFO) --disable-index-store \
-    $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo -disable-batch-mode -num-threads 2)
+WHOLE_BUILD := TEST_INDEX="$$($(SWIFT) build --show-bin-path)/index/store" $(SWIFT_BUILD) --disable-index-store \
+    -debug-info-format $(DEBUG_INFO) $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo \
+    -disable-batch-mode -num-threads 2 -Xfrontend -disable-llvm-verify -Xfrontend -sil-verify-none)
 INCREMENTAL_RECORDS = $(wildcard .build/debug/Assertions.build/*.swiftdeps)
 EDITED_FILES = $(shell git status --porcelain -- '*.swift' 2>/dev/null || true; \
     [[ ! -e $(QUICK_BIN) ]] || find Sources Tests -name '*.swift' -newer $(QUICK_BIN))
-QUICK_BUILD = $(SWIFT_BUILD) $(if $(or $(INCREMENTAL_RECORDS),$(EDITED_FILES)),,$(WHOLE_MODULES))
+QUICK_BUILD = $(if $(or $(INCREMENTAL_RECORDS),$(EDITED_FILES)),$(SWIFT_BUILD),$(WHOLE_BUILD))
 
 # SwiftPM cannot say whether a build is up to date without doing it, so `make build` notes what it has compiled.
 SOURCES_CHECKSUM := find Package.swift Plugins Sources $(EMBEDDED_PATHS) -type f ! -name '.*' -exec cksum {} + | LC_ALL=C sort | cksum

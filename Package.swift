@@ -63,8 +63,11 @@ func helper(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name(path), dependencies: dependencies, path: path, swiftSettings: settings)
 }
 
+// SwiftPM looks for tests in the index, so a build without an index names the place for theirs.
+let testIndex = Context.environment["TEST_INDEX"].map { [SwiftSetting.unsafeFlags(["-index-store-path", $0])] } ?? []
+
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings + testIndex)
 }
 
 /// The headers of a system library.

@@ -11,7 +11,7 @@ from support.broker import ROOT, is_debug_build
 
 # Its binary prints the configuration that it was built in.
 SWIFT = """#!/bin/sh
-case "$*" in *"-c release"*) kind=release ;; *) kind=debug ;; esac
+case "$*" in *--show-bin-path) exit ;; *"-c release"*) kind=release ;; *) kind=debug ;; esac
 [ ! -e broken ] || exit 1
 echo "$*" >arguments
 mkdir -p .build/$kind/Assertions.build
