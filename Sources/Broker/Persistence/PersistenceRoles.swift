@@ -1,4 +1,4 @@
-/// The components of a shard's persistence that its other components call, through the protocols of `Interfaces`. They are
+/// A shard's other components call these parts of its persistence, through the protocols of `Interfaces`. They are
 /// built first, from the few components that need none of them. A shard without storage has none. [ADR-0028] [ADR-0031]
 ///
 /// The message path calls a role only after it has tested a flag, such as ``Route/storedQoS``. Confined to its shard.

@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import Logging
+import Mesh
 import Replication
 import RowQueue
 import Sessions
@@ -9,8 +10,8 @@ import Synchronization
 
 /// What a node stores: its own WAL, and its part in the session log, whose events it passes to the shards.
 ///
-/// `@unchecked Sendable`: `service`, `store`, `unrouted`, `journaled`, `retainedSync` and the shards are set before the threads start; `inbox` belongs
-/// to whoever holds the log client's lock; the rest is thread-safe.
+/// `@unchecked Sendable`: `service`, `store`, `unrouted`, `journaled`, `mesh`, `retainedSync` and the shards are set before the threads start;
+/// `inbox` belongs to whoever holds the log client's lock; the rest is thread-safe.
 final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// Nil for a node that stores nothing.
     let service: SessionService?
@@ -20,7 +21,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private(set) var journaled = RowJournal.Recovered()
     private(set) var shards: [PersistentShard] = []
     let presence = PresenceBacklog()
-    /// Nil for a node without a mesh.
+    /// These two are nil for a node without a mesh.
+    weak var mesh: (any MeshLinks)?
     var retainedSync: RetainedSync?
     /// A retained message of another node could not be stored here.
     let missesRetained = Atomic<Bool>(false)

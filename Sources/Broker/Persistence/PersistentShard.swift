@@ -19,9 +19,9 @@ final class PersistentShard: @unchecked Sendable {
     private let queuedEvents: QueuedEventReporter
     private let sharedBacklogs: SharedBacklogMover
     private let leaderLoss: LeaderLoss
-    /// Nil with `durability: none`, and on all shards but the first.
+    /// Only the first shard has one, and only if the node has a WAL.
     private var unroutedRouter: UnroutedRouter?
-    /// As of the last tick: whether a leader served the node, and whether it had peers.
+    /// The last tick found the node in this state.
     private var service = (isServed: false, hasPeers: false)
 
     init(
@@ -54,6 +54,11 @@ final class PersistentShard: @unchecked Sendable {
     /// See ``ConnectHandler/refuseWaiting(among:)``. Callable from any thread.
     func refuseWaitingConnects() {
         scheduler.execute { [unowned self] in connects.refuseWaiting(among: connections.all) }
+    }
+
+    /// Another node has reported these clients as gone; see ``LoneEnds``. Any thread may call it.
+    func repeatStarts(of hashes: Set<UInt64>) {
+        scheduler.execute { [unowned self] in roles.presence.repeatStarts(of: hashes) }
     }
 
     func finishTick() {

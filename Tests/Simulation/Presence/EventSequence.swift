@@ -8,6 +8,8 @@ struct EventSequence {
         var heardAt: Int64 = 0
         /// A lone node has lost power before it had synced that event.
         var isForgotten = false
+        /// Its start has come once more without an end in between.
+        var isRepeated = false
     }
 
     let device: TrackedDevice
@@ -15,12 +17,15 @@ struct EventSequence {
     let receiver: String
     /// Its events come from several nodes, so the end of a connection may be overtaken.
     private let hasManySenders: Bool
+    /// The device was there when the first node was alone, so a later member may repeat the start of its connection.
+    private let mayRepeatStarts: Bool
     private var events: [ConnectionEvent] = []
     private var connections: [Int: Connection] = [:]
     /// The number of the connection that the events show as open.
     private var open: Int?
 
-    init(of device: TrackedDevice, at receiver: String, hasManySenders: Bool = false) {
+    init(of device: TrackedDevice, at receiver: String, hasManySenders: Bool = false, mayRepeatStarts: Bool = false) {
+        self.mayRepeatStarts = mayRepeatStarts
         self.hasManySenders = hasManySenders
         self.device = device
         self.receiver = receiver
@@ -41,7 +46,13 @@ struct EventSequence {
         }
         var connection = connections[number] ?? Connection(connectedAt: event.connectedAt)
         connection.heardAt = world.now
-        if event.reason == nil { connection.starts += 1 } else { connection.ends += 1 }
+        if event.reason != nil {
+            connection.ends += 1
+        } else if !mayRepeatStarts || connection.starts <= connection.ends || connection.isRepeated {
+            connection.starts += 1
+        } else {
+            connection.isRepeated = true
+        }
         connections[number] = connection
         if event.connectedAt == nil || event.connectedAt != connection.connectedAt {
             report(.presenceWrong, "no single connected_at for connection \(number)")

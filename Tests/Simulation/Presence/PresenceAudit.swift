@@ -27,8 +27,10 @@ final class PresenceAudit {
 
     /// For each episode.
     func addDevices() {
+        let areFirst = sequences.isEmpty
         for _ in 0..<3 {
-            sequences.append(EventSequence(of: TrackedDevice(number: sequences.count, in: world), at: "the webhook"))
+            let device = TrackedDevice(number: sequences.count, in: world)
+            sequences.append(EventSequence(of: device, at: "the webhook", mayRepeatStarts: areFirst))
         }
     }
 

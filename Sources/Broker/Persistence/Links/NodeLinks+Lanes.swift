@@ -140,6 +140,9 @@ extension NodeLinks {
         // By way of the shard that stores the entries before it.
         case .retainedEnd: shards[peer.slot % shards.count].execute { $0.receiver.confirmRetained(of: peer) }
         case .laggingNodes, .laggedNodeDown: if !witness.receive(bytes, from: peer.slot) { reject(peer) }
+        case .loneEnds:
+            guard let hashes = LoneEnds.hashes(in: bytes) else { return reject(peer) }
+            for shard in node.shards { shard.repeatStarts(of: hashes) }
         case .mark, nil: break
         }
     }

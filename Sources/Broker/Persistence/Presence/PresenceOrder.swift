@@ -10,7 +10,7 @@ import Replication
 /// A node that is alone cannot lose a session, so its events need not wait for the log. Their rows are in its own WAL, where
 /// ``UnconfirmedEvents`` keeps them until the log has confirmed the record.
 final class PresenceOrder: PresenceOrdering {
-    /// The clients whose events one tick raises.
+    /// One tick raises the events of at most this many clients.
     private static let stepSize = 1000
     /// A node that is alone trims its unconfirmed events at this interval, in milliseconds.
     private static let trimInterval: Int64 = 400
@@ -40,6 +40,9 @@ final class PresenceOrder: PresenceOrdering {
     private var takeoverEnd = Int64.min
     /// These sessions have outlasted a join, and wait for the cluster's rules.
     private var joined: (sessions: [Session], installCount: Int, until: Int64)?
+    private var loneEnds = LoneEnds()
+    /// Other nodes have reported the clients with these hashes as gone, and their starts have not been repeated yet.
+    private var reportedGone: Set<UInt64> = []
 
     init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
         (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
@@ -47,7 +50,7 @@ final class PresenceOrder: PresenceOrdering {
         unconfirmed = UnconfirmedEvents(logs)
     }
 
-    /// Whether the node has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
+    /// A node has started once it has its rules and its persistent subscribers. It gets its previous run's sessions earlier.
     private var hasStarted: Bool { !logs.node.isStartingUp }
 
     /// While the node is alone, no other node can raise an event for a client.
@@ -56,7 +59,7 @@ final class PresenceOrder: PresenceOrdering {
     /// A node that is alone registers the connections that it accepted without the log only if something listens.
     var needsRegistrations: Bool { !isAlone || reporter.hasListeners && !logs.state.refusesWrites }
 
-    /// Whether the node holds the sessions that it knows of, and the events' rows would follow their clients' earlier ones.
+    /// Events are raised only while the node surely holds its sessions, and their rows would follow the earlier ones.
     private var canRaise: Bool {
         guard hasStarted, !isAlone else { return hasStarted && logs.context.now >= takeoverEnd }
         return logs.state.mode == .served && !logs.context.hasJustResumed
@@ -134,7 +137,7 @@ final class PresenceOrder: PresenceOrdering {
     }
 
     /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
-    /// - Parameter session: of the last event, if that is a start.
+    /// - Parameter session: has the last event's connection, if that event is a start.
     private func raise(_ events: [PresenceEvent], epoch: UInt64?, of session: Session? = nil) {
         guard isAlone else {
             return rules.withRequiredEpoch(epoch ?? 0) { for event in events { reporter.raise(event, epoch: epoch) } }
@@ -146,6 +149,7 @@ final class PresenceOrder: PresenceOrdering {
             guard event.start == nil else { continue }
             if rules.pending.storesRows { rules.storeRows() }
             unconfirmed.addEnd(event)
+            loneEnds.add(event.clientID)
         }
     }
 
@@ -196,6 +200,19 @@ final class PresenceOrder: PresenceOrdering {
         }
     }
 
+    /// Raises the starts of those clients again that are connected to this shard. A start that is still to be raised suffices.
+    func repeatStarts(of hashes: Set<UInt64>) {
+        reportedGone.formUnion(hashes)
+        guard canRaise, !reportedGone.isEmpty else { return }
+        let gone = exchange(&reportedGone, with: [])
+        for session in table.settled where gone.contains(LoneEnds.hash(of: session.clientID)) {
+            guard let connection = session.connection as? Connection, mayRaise(for: session), !hasWaitingEvents(session)
+            else { continue }
+            reporter.connected(connection, session)
+        }
+        rules.handOver()
+    }
+
     /// The log knows of a later connection, whose start has been raised.
     func discardEvents(of clientID: String, connectedThrough time: Int64) {
         guard backlog.removeEvents(of: clientID, connectedThrough: time) else { return }
@@ -218,6 +235,12 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
+        if let mesh = logs.node.mesh {
+            loneEnds.announce(
+                over: mesh, memberCount: logs.writer.client.memberCount, areRowsShared: !isAlone && canRaise,
+                now: logs.context.now)
+        }
+        repeatStarts(of: [])
         guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
         rules.handOver()

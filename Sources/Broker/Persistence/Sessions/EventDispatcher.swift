@@ -15,7 +15,7 @@ final class EventDispatcher {
     private let delivery: Delivery
     private let groups: SharedGroupDispatcher
     private let drops: DropReporter
-    /// The message to which the following events refer. It borrows from the events that are being handled.
+    /// The following events refer to this message. It borrows from the events that are being handled.
     private var body = Bytes(start: nil, count: 0)
     private var decoded: FedMessage?
 

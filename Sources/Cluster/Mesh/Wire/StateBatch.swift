@@ -23,6 +23,8 @@ package enum StateBatch: UInt8, Sendable {
     case laggedNodeDown = 14
     /// The receiver ignores it. Its acknowledgement shows that all earlier batches have arrived.
     case mark = 15
+    /// The sender has raised the ends of these clients' connections while it was alone.
+    case loneEnds = 16
 
     /// A batch that has nothing but its kind.
     package var signal: OutputBuffer {
