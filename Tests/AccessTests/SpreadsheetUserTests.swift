@@ -55,7 +55,10 @@ struct SpreadsheetUserTests {
         ("user_id,password,Password\nann,a,canary", "the column \"password\" twice"),
         ("user_id,password_hash\nann,canary", "users import <File> hash"),
         ("ann,canary", "or a CSV header with user_id"),
-        ("PK\u{3}\u{4}", "workbook"),
+        ("PK\u{3}\u{4}", "workbook or an archive, not text; save the file as \"CSV UTF-8\""),
+        ("\u{FEFF}user_id,password\r\nann,x\r\n\u{FEFF}bob,canary", "line 3 begins with a stray byte order mark"),
+        ("\u{FEFF}\u{FEFF}canary:$plain$b25l", "line 1 begins with a stray byte order mark"),
+        ("user_id,password\nann,canary\u{1A}", "line 2 contains a Ctrl-Z"),
     ])
     func `an ambiguous file is refused with its cause and without its password`(text: String, cause: String) {
         #expect { try parse(text.utf8) } throws: { "\($0)".contains(cause) && !"\($0)".contains("canary") }

@@ -114,7 +114,7 @@ struct LoaderTests {
         )
         var options = RuleFileLoader.LoadOptions(environment: Environment(variables: [:]))
         let errors = RuleFileLoader.load(old, options).problems.filter { $0.severity == .error }
-        #expect(errors.map(\.hint) == Array(repeating: "did you mean \"actions\"?", count: 2))
+        #expect(errors.map(\.message) == Array(repeating: "the key \"sinks\" is now \"actions\"", count: 2))
         options.storedFiles = ["a.yaml"]
         let stored = RuleFileLoader.load(old, options)
         #expect(!stored.problems.hasErrors && stored.definition.actions.map(\.id) == ["http:a"])

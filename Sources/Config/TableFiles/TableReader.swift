@@ -49,13 +49,17 @@ package struct TableReader {
 
     // MARK: CSV
 
-    package func read(csv bytes: [UInt8], at path: String) throws(Refusal) -> LookupTable {
+    /// - Parameter asStored: accepts the files that only releases up to 0.5.0 could store.
+    package func read(csv bytes: [UInt8], at path: String, asStored: Bool) throws(Refusal) -> LookupTable {
+        let encoding = values[TableFields.encoding]
         let text: TextFile
-        do { text = try TextFile(bytes, declared: values[TableFields.encoding]) } catch {
+        do throws(TextDecoding.Failure) {
+            text = try asStored ? TextFile(stored: bytes, declared: encoding) : TextFile(bytes, declared: encoding)
+        } catch {
+            let hint = "or name its encoding: `encoding: gbk` for Chinese Windows, windows-1252 for Western Windows"
             throw Refusal(
                 problem: ConfigProblem(
-                    .badTable, "table \(name): \(error)",
-                    hint: "or name its encoding: `encoding: gbk` for Chinese Windows, windows-1252 for Western Windows",
+                    .badTable, "table \(name): \(error)", hint: error.mayNeedEncoding ? hint : nil,
                     in: SourceFile(name: path, bytes: []), at: error.position, showsSource: false))
         }
         func refusal(_ failure: TextFailure) -> Refusal {

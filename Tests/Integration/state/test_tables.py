@@ -48,9 +48,6 @@ def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
 @pytest.mark.parametrize(
     "content, place, cause",
     [
-        (CLEAN.encode("gbk"), "devices.csv:2", "encoding: gbk"),
-        (CLEAN.encode("utf-16-le"), "devices.csv:1", "UTF-16 without a byte order mark"),
-        (b"PK\x03\x04", "devices.csv:1", "workbook"),
         (b"", "devices.csv:1", "the file is empty"),
         (CLEAN.replace("id,", "name,").encode(), "devices.csv:1", "line 1 has name, site, max_temp"),
         (CLEAN.replace("max_temp", "max").encode(), "rules.yaml:", 'no column "max_temp"'),
@@ -68,6 +65,29 @@ def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
 def test_an_unusable_file_names_its_place_and_cause(tmp_path, content, place, cause):
     result = tried(tmp_path, content)
     assert result.returncode == 1 and place in result.stderr and cause in result.stderr, result.stderr
+
+
+@pytest.mark.parametrize(
+    "content, encoding, line, cause, step",
+    [
+        (CLEAN.encode("gbk"), "utf-8", 2, "is not UTF-8 text", "`encoding: gbk`"),
+        (CLEAN.encode(), "gbk", 2, "looks like UTF-8", "remove `encoding` if the file is UTF-8, or save it with a byte"),
+        (CLEAN.encode(), "windows-1252", 2, "looks like UTF-8", "remove `encoding`"),
+        (CLEAN.encode("gbk") + b"\xff", "gbk", 4, "is not gbk text", "correct `encoding`"),
+        (CLEAN.encode("utf-16-le"), "utf-8", 1, "UTF-16 without a byte order mark", "or as UTF-16 with a mark"),
+        (CLEAN.encode("utf-16")[:-1], "utf-8", 3, "is not UTF-16 text", "cut off"),
+        (CLEAN.encode("utf-32"), "utf-8", 1, "is UTF-32", "save the file as UTF-8"),
+        (b"PK\x03\x04", "utf-8", 1, "workbook", '"CSV UTF-8"'),
+        (CLEAN.encode("utf-8-sig") + "8,x,1\n".encode("utf-8-sig"), "utf-8", 4, "stray byte order mark", "delete"),
+        (CLEAN.encode() + b"\x1a", "utf-8", 4, "Ctrl-Z", "delete that character"),
+    ],
+    ids=["gbk", "not-gbk", "not-1252", "bad-gbk", "no-mark", "cut-off", "utf-32", "xlsx", "joined", "ctrl-z"],
+)
+def test_each_fault_of_the_encoding_has_its_own_next_step(tmp_path, content, encoding, line, cause, step):
+    result = tried(tmp_path, content, encoding=encoding)
+    assert result.returncode == 1
+    assert all(text in result.stderr for text in (f"devices.csv:{line}", cause, step)), result.stderr
+    assert ("name its encoding" in result.stderr) == (cause == "is not UTF-8 text")
 
 
 def test_the_title_of_the_key_may_differ_in_case(tmp_path):
@@ -96,8 +116,10 @@ def test_a_number_is_read_as_spreadsheets_write_it_unless_it_is_ambiguous(tmp_pa
         assert json.loads(result.stdout)["a"]["n"] == value
 
 
-@pytest.mark.parametrize("site, encoding", [("一楼", "gbk"), ("鍖椾含", "gbk"), ("Ã©", "windows-1252")])
-def test_text_that_is_also_valid_utf8_is_read_as_declared(tmp_path, site, encoding):
+@pytest.mark.parametrize(
+    "site, encoding", [*((site, "gbk") for site in ("一楼", "联通", "模具", "专业")), ("臺北", "big5"), ("Köln", "windows-1252")]
+)
+def test_short_text_is_read_as_declared_even_if_it_is_valid_utf8(tmp_path, site, encoding):
     result = tried(tmp_path, CLEAN.replace("北京", site).encode(encoding), encoding=encoding)
     assert json.loads(result.stdout)["a"]["site"] == site
 

@@ -76,7 +76,7 @@ package final class SourceFile: Sendable {
     package var encodingProblem: ConfigProblem? {
         decodingFailure.map {
             ConfigProblem(
-                .encoding, "this line \($0.cause)", hint: "save the file as UTF-8", in: self, at: $0.position,
+                .encoding, "this line \($0.cause)", hint: $0.next, in: self, at: $0.position,
                 showsSource: false)
         }
     }

@@ -22,8 +22,27 @@ package struct TextFile {
     /// UTF-8 without a byte order mark; lines end in LF.
     package let bytes: [UInt8]
 
+    /// Refuses the invisible characters that joining files leaves behind, since they would become part of a name or key.
     package init(_ file: [UInt8], declared: TextDecoding.Encoding = .utf8) throws(TextDecoding.Failure) {
         bytes = Self.withLineFeeds(try TextDecoding.utf8(file, declared: declared))
+        for index in bytes.indices {
+            if bytes[index] == 0x1A {
+                throw TextDecoding.Failure(
+                    after: bytes[..<index], "contains a Ctrl-Z character, as Windows appends when it joins files",
+                    next: "delete that character")
+            }
+            if index == 0 || bytes[index - 1] == 0x0A, bytes[index...].starts(with: TextDecoding.byteOrderMark) {
+                throw TextDecoding.Failure(
+                    after: bytes[..<index], "begins with a stray byte order mark, as in files that were joined",
+                    next: "the mark is invisible, so delete the line, and type it again unless it repeats the header")
+            }
+        }
+    }
+
+    /// Reads a table's file as the releases up to 0.5.0 did, which have stored files that are refused now.
+    package init(stored file: [UInt8], declared: TextDecoding.Encoding) throws(TextDecoding.Failure) {
+        let encoding = declared.signOfUTF8(in: file) == nil ? declared : .utf8
+        bytes = Self.withLineFeeds(try TextDecoding.utf8(file, declared: encoding))
     }
 
     package var lines: [Line] {

@@ -5,8 +5,7 @@ import JSONTree
 import RowQueue
 
 /// Carries the files of a table or a schema as further rule files, so that they are replicated, versioned and exported with
-/// the rules. Each part is below the cluster's limit for a file. Earlier versions skip them, as they do every `x-` root.
-/// [ADR-0040]
+/// the rules. Each part is below the cluster's limit for a file. [ADR-0040]
 ///
 ///     x-table-data: {table: devices, part: 1, size: 4096, hash: "9f…", data: "<zlib, Base64>"}
 ///     x-schema-data: {schema: vehicle, part: 1, size: 512, hash: "3c…", data: "<zlib, Base64>"}

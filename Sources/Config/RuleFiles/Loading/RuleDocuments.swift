@@ -145,7 +145,7 @@ package struct RuleDocuments {
     /// Releases up to 0.5.0 have stored files that call the actions `sinks`.
     private mutating func currentName(of entry: YAMLEntry) -> String {
         guard entry.name == "sinks" else { return entry.name }
-        renamedKeys.append(entry.key.problem(.unknownKey, "unknown key \"sinks\"", hint: "did you mean \"actions\"?"))
+        renamedKeys.append(entry.key.problem(.unknownKey, "the key \"sinks\" is now \"actions\"", hint: "rename it"))
         return "actions"
     }
 

@@ -31,7 +31,7 @@ package struct RuleFileLoader {
         package var dataDirectory: String
         /// Whether objects that hold a secret themselves are taken, as those that the cluster has from an earlier version.
         package var acceptsLiteralSecrets = false
-        /// The names of the files that come from the data directory. They may use keys that have been renamed since.
+        /// These files come from the data directory, so they may have keys and tables that are refused in a user's file.
         package var storedFiles: Set<String> = []
         /// Who else has an action of that id, where these files can't use it.
         package var actionsElsewhere: [String: String] = [:]
@@ -80,7 +80,7 @@ package struct RuleFileLoader {
         interpolator.refusesHostReferences = options.isRestricted
         documents = RuleDocuments(sources)
         dependencies = RuleDependencies(
-            RuleTables(documents, given: options.tables),
+            RuleTables(documents, given: options.tables, storedFiles: options.storedFiles),
             options.payloads ?? RulePayloads(documents, elsewhere: options.topicsElsewhere),
             toleratesSchemaChanges: options.toleratesSchemaChanges)
         problems = documents.problems + dependencies.problems
@@ -196,7 +196,8 @@ package struct RuleFileLoader {
             var reader = Reader(entry, version, variables, dependencies, isRestricted: options.isRestricted)
             if reader.problems.hasErrors, options.payloads != nil {
                 // Another owner's version of a schema or table must not take the object away.
-                let own = RuleDependencies(RuleTables(documents, given: [:]), RulePayloads(documents))
+                let tables = RuleTables(documents, given: [:], storedFiles: options.storedFiles)
+                let own = RuleDependencies(tables, RulePayloads(documents))
                 let second = Reader(entry, version, variables, own, isRestricted: options.isRestricted)
                 if !second.problems.hasErrors { reader = second }
             }

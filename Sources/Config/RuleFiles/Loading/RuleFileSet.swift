@@ -108,7 +108,8 @@ extension RuleFileLoader {
         var result = LoadedRules()
         // A rule reads the tables, schemas and declarations that are active, whichever set they are from.
         for set in sets where set.accepts(anyOf: .table) {
-            let own = RuleTables(RuleDocuments(set.sources), given: [:]).definitions
+            let names = Set(set.sources.map(\.name))
+            let own = RuleTables(RuleDocuments(set.sources), given: [:], storedFiles: names).definitions
             result.definition.tables.merge(own.filter { set.accepted.contains(ResourceKind.table.id($0.key)) }) { $1 }
         }
         let payloads = RulePayloads(sets)

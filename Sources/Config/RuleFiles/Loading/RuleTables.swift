@@ -17,26 +17,36 @@ struct RuleTables {
     private(set) var broken: [String: [ConfigProblem]] = [:]
     private(set) var problems: [ConfigProblem] = []
 
-    /// - Parameter given: they take the place of the documents' tables of the same name.
-    init(_ documents: RuleDocuments, given: [String: TableDefinition]) {
+    /// - Parameters:
+    ///   - given: they take the place of the documents' tables of the same name.
+    ///   - storedFiles: see ``RuleFileLoader/LoadOptions/storedFiles``.
+    init(_ documents: RuleDocuments, given: [String: TableDefinition], storedFiles: Set<String>) {
         definitions = given
         for entry in documents[.table] where given[entry.name] == nil {
             var context = ReadContext(path: ResourceKind.table.path + [entry.name])
-            definitions[entry.name] = Self.read(entry, documents.parts(of: .table, entry.name), &context)
+            let (parts, isStored) = (documents.parts(of: .table, entry.name), storedFiles.contains(entry.key.source.name))
+            definitions[entry.name] = Self.read(entry, parts, isStored: isStored, &context)
             problems += context.problems
             if definitions[entry.name] == nil { broken[entry.name] = context.problems.filter { $0.severity == .error } }
         }
     }
 
-    private static func read(_ entry: YAMLEntry, _ parts: [YAMLNode], _ context: inout ReadContext) -> TableDefinition?
+    private static func read(_ entry: YAMLEntry, _ parts: [YAMLNode], isStored: Bool, _ context: inout ReadContext) -> TableDefinition?
     {
         guard let values = TableFields.all.read(entry.value, &context), context.errorCount == 0 else { return nil }
         let content = DefinitionContent(entry.value.canonicalJSON, AttachedData.fingerprint(parts))
-        do throws(TableReader.Refusal) {
-            let table = try cache.object(for: content) { () throws(TableReader.Refusal) in
-                try Self.table(entry.name, values, parts: parts)
+        func definition(asStored: Bool) throws(TableReader.Refusal) -> TableDefinition {
+            let key = asStored ? DefinitionContent(content.hash, "stored") : content
+            let table = try cache.object(for: key) { () throws(TableReader.Refusal) in
+                try Self.table(entry.name, values, parts: parts, asStored: asStored)
             }
             return TableDefinition(table: table, content: content)
+        }
+        // A table that is valid as a user's file means the same when it is stored, so both share one copy. Any other has
+        // a key of its own in the cache, where a user's file cannot find it.
+        do throws(TableReader.Refusal) {
+            if isStored, let shared = try? definition(asStored: false) { return shared }
+            return try definition(asStored: isStored)
         } catch {
             context.report(error.problem)
             return nil
@@ -44,7 +54,7 @@ struct RuleTables {
     }
 
     /// - Parameter parts: see ``AttachedData``.
-    private static func table(_ name: String, _ values: ConfigValues, parts: [YAMLNode]) throws(TableReader.Refusal)
+    private static func table(_ name: String, _ values: ConfigValues, parts: [YAMLNode], asStored: Bool) throws(TableReader.Refusal)
         -> LookupTable
     {
         let reader = TableReader(name, values)
@@ -60,6 +70,6 @@ struct RuleTables {
             throw reader.refusal(file, "its file \(path) cannot be read: \(error.reason)")
         }
         let isYAML = RuleFileFinder.extensions.contains { path.lowercased().hasSuffix(".\($0)") }
-        return try isYAML ? reader.read(yaml: bytes, at: path, namedBy: file) : reader.read(csv: bytes, at: path)
+        return try isYAML ? reader.read(yaml: bytes, at: path, namedBy: file) : reader.read(csv: bytes, at: path, asStored: asStored)
     }
 }
