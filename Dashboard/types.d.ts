@@ -578,9 +578,8 @@ interface RefusalRecord {
   latest: Refusal[];
 }
 interface MQTTClient {
-  /** Absent on a node that does not count them, and so is the next. */
-  refusals?: RefusalRecord[];
-  "recv_msg.denied"?: number;
+  refusals: RefusalRecord[];
+  "recv_msg.denied": number;
   clientid: string;
   health: Health;
   username: string | null;

@@ -79,7 +79,7 @@ function credentials({ state, reason, authenticators: ids }, authenticators) {
 function instructions({ listener: { type }, on: { login, details }, urls: [url], isPublic }, authenticators, topic) {
   const [, scheme = "", place = url] = /^(\w+):\/\/([^/]*)/.exec(url) ?? [];
   const note = (/** @type {string} */ text) => h("small", { class: "muted" }, text);
-  if (!login || !details) return note(t("Its node has an older version, which does not say what a client needs."));
+  if (!login || !details) return null;
   if (login.state === "closed") return note(t("It refuses every client until there is an authenticator."));
   if (details.proxy_protocol === "on" && !isPublic)
     return note(t("It accepts only connections from a proxy. Connect to the proxy's address."));

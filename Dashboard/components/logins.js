@@ -61,7 +61,7 @@ export function loginDetails({ state, reason, nodes, isEverywhere, clients_witho
 
 /** @param {string[]} nodes */
 export function unknownLogins(nodes) {
-  return t("It is unknown whether a login is required on {nodes}: no answer, or an older version.", {
+  return t("It is unknown whether a login is required on {nodes}: there was no answer.", {
     nodes: nodes.join(", "),
   });
 }

@@ -66,7 +66,7 @@ function subscriptionFilter({ topic: filter }) {
 function details(client, subscriptions) {
   const more = client.subscriptions_cnt - subscriptions.length;
   return [
-    client.refusals?.length ? card(t("Latest refusals"), null, padded(refusalList(client.refusals))) : null,
+    client.refusals.length ? card(t("Latest refusals"), null, padded(refusalList(client.refusals))) : null,
     card(
       t("Session"),
       null,

@@ -95,4 +95,4 @@ def test_every_node_is_covered_and_one_that_does_not_answer_is_named(own_nodes, 
     tab.go("access", tab="authenticators")
     expect(tab.row("Built-in users")).to_contain_text("Unknown")
     tab.click_in(tab.row("Built-in users"), "Delete")
-    tab.shows("{nodes} may then accept every client without a login: no answer, or an older version.", nodes=down)
+    tab.shows("{nodes} may then accept every client without a login: there was no answer.", nodes=down)

@@ -117,8 +117,8 @@ export default {
   "It cannot connect or subscribe, and keeps trying.": "无法连接或订阅，正在持续重试。",
   "It has enable_authn: false.": "已设置 enable_authn: false。",
   "It is banned already.": "该对象已在黑名单中。",
-  "It is unknown whether a login is required on {nodes}: no answer, or an older version.":
-    "无法确定 {nodes} 是否要求登录：节点未响应，或版本较旧。",
+  "It is unknown whether a login is required on {nodes}: there was no answer.":
+    "无法确定 {nodes} 是否要求登录：节点未响应。",
   "It needs a client with SCRAM, or a client certificate from a proxy.":
     "需要支持 SCRAM 的客户端，或由代理转交的客户端证书。",
   "It refuses every client until there is an authenticator.": "在添加认证器之前，它会拒绝所有客户端。",
@@ -126,8 +126,6 @@ export default {
   "Its certificate is valid until {date}.": "证书有效期至 {date}。",
   "Its certificate's expiry date is unknown.": "证书的到期日期未知。",
   "Its connector is disabled.": "它的连接器已停用。",
-  "Its node has an older version, which does not say what a client needs.":
-    "其节点版本较旧，无法得知客户端需要哪些参数。",
   "Its value cannot be restored.": "其值无法恢复。",
   "Last changed": "最近修改",
   "Last message": "最新消息",

@@ -94,8 +94,8 @@ export default {
     "此后，“{name}”排在“{other}”之前。以最先做出的决定为准，因此它可能允许被“{other}”拒绝的请求。",
   "{nodes} did not answer, and may allow what this authorizer denies.":
     "{nodes} 未响应，此后可能允许被此授权器拒绝的请求。",
-  "{nodes} may then accept every client without a login: no answer, or an older version.":
-    "{nodes} 此后可能接受任何客户端而无需登录：节点未响应，或版本较旧。",
+  "{nodes} may then accept every client without a login: there was no answer.":
+    "{nodes} 此后可能接受任何客户端而无需登录：节点未响应。",
   "Allowed requests": "已允许的请求",
   "Denied requests": "已拒绝的请求",
   "Denied because no rule matched": "因无规则匹配而拒绝",

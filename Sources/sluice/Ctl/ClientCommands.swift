@@ -33,7 +33,7 @@ struct ClientCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(ClientOperations.show, Target(id: clientID)) { client in
-                let refusals = client.refusals?.section() ?? ""
+                let refusals = client.refusals.section()
                 guard !Terminal.isForPeople() else { return details(client) + refusals }
                 let needsAttention = client.health?.state.needsAttention == true
                 return line(client, withNode: false) + "\n" + (needsAttention ? client.health.section : "") + refusals

@@ -17,7 +17,7 @@ final class HealthLookup {
 
     func verdict(of id: String) throws -> Health {
         if verdicts == nil {
-            verdicts = try client.runIfKnown(HealthOperations.verdicts, .init(kind))?.byID(kind) ?? [:]
+            verdicts = try client.run(HealthOperations.verdicts, .init(kind)).byID(kind)
         }
         return verdicts?[id] ?? .notReported
     }
@@ -37,18 +37,6 @@ protocol HasHealth {
 extension RuleRecord: HasHealth {}
 extension SinkRecord: HasHealth {}
 extension NodeOperations.Listener: HasHealth {}
-
-extension ControlClient {
-    /// - Returns: nil from a node whose version lacks the operation.
-    func runIfKnown<Request, Response>(_ operation: ControlOperation<Request, Response>, _ request: Request)
-        throws(ControlError) -> Response?
-    {
-        do throws(ControlError) { return try run(operation, request) } catch {
-            guard error.kind == .notFound else { throw error }
-            return nil
-        }
-    }
-}
 
 extension Optional where Wrapped == Health {
     /// For a list.

@@ -14,7 +14,7 @@ struct StatusCommand: NodeCommand {
         var summary: HealthSummary?
         // A readiness probe must not wait for other nodes.
         func judged(_ status: NodeOperations.Status) throws -> NodeOperations.Status {
-            if !ready, summary == nil { summary = try node.client.runIfKnown(HealthOperations.summary, Empty()) }
+            if !ready, summary == nil { summary = try node.client.run(HealthOperations.summary, Empty()) }
             var status = status
             status.health = summary
             return status
@@ -121,8 +121,8 @@ struct ListenerCommands: ParsableCommand {
                 ])
             let counts = Text.fields(
                 width: 21,
-                RefusalKind.allCases.map { ($0.rawValue, listener.refusals?.count(of: $0).description ?? "unknown") })
-            let latest = listener.refusals?.section(indent: "  ") ?? ""
+                RefusalKind.allCases.map { ($0.rawValue, listener.refusals.count(of: $0).description) })
+            let latest = listener.refusals.section(indent: "  ")
             return String("\(listener.id)\n\(fields)\(counts)\(listener.health.fields(width: 21))\(latest)".dropLast())
         }
 
@@ -148,7 +148,7 @@ struct ListenerCommands: ParsableCommand {
             ]
                 + RefusalCause.allCases.indices.map { index in
                     // Every row has the same number of cells.
-                    Cell(note: listener.refusals?.dropFirst(index).first?.summary)
+                    Cell(note: listener.refusals.dropFirst(index).first?.summary)
                 }
         }
     }

@@ -63,7 +63,7 @@ async function withoutAuthenticator(id) {
     doubtful &&
       notice(
         "bad",
-        t("{nodes} may then accept every client without a login: no answer, or an older version.", { nodes: doubtful }),
+        t("{nodes} may then accept every client without a login: there was no answer.", { nodes: doubtful }),
       ),
   ];
   return { content, opensAccess: Boolean(open || doubtful) };

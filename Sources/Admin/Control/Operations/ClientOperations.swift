@@ -33,8 +33,8 @@ package struct ClientRecord: ControlMessage {
     /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops and denials are the session's.
     package var traffic: [String: Int]
     package var health: Health?
-    /// The session's denied messages, subscriptions and wills; nil from a node that does not count them.
-    package var refusals: [RefusalRecord]?
+    /// These are the session's denied messages, subscriptions and wills.
+    package var refusals: [RefusalRecord]
     /// By EMQX's names; 0 for no limit.
     package var limits: [String: Int]
     package var isBridge: Bool

@@ -47,8 +47,8 @@ package struct MetricsReport: ControlMessage {
     package var bans: Int
     /// Without their errors.
     package var payloads: [PayloadCheckRecord]
-    /// By listener and kind; nil from a node that does not count them.
-    package var refusals: [String: [String: Int]]?
+    /// The refusals are counted by listener and kind.
+    package var refusals: [String: [String: Int]]
 
     package struct ConnectorState: ControlMessage {
         package var id: String

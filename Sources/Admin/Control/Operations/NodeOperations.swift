@@ -66,8 +66,7 @@ package enum NodeOperations {
         package var refusedByAddress: Int
         package var login: LoginRecord?
         package var details: ListenerDetails?
-        /// Nil from a node that does not count them.
-        package var refusals: [RefusalRecord]?
+        package var refusals: [RefusalRecord]
         /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
         package var health: Health?
     }

@@ -1,7 +1,7 @@
 import Membership
 
 /// What a node's rule files do not say about their past. Stored in its bundle as an extra file of YAML comments, which
-/// older nodes load as an empty rule file. [ADR-0010]
+/// loads as an empty rule file. [ADR-0010]
 ///
 ///     # removed rule:alert
 ///     # outdated action:http:alerts

@@ -111,7 +111,7 @@ private struct MetricWriter {
     mutating func addBroker(_ report: MetricsReport) {
         for (key, value) in report.gauges.sorted(by: <) { add(key, .gauge, value) }
         for (key, value) in report.counters.sorted(by: <) { add(key, .counter, value) }
-        for (id, counts) in (report.refusals ?? [:]).sorted(by: { $0.key < $1.key }) {
+        for (id, counts) in report.refusals.sorted(by: { $0.key < $1.key }) {
             for (kind, count) in counts.sorted(by: <) {
                 add("listener.refusals", .counter, count, [("id", id), ("kind", kind)])
             }

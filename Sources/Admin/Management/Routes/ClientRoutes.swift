@@ -152,7 +152,7 @@ enum ClientRoutes {
             "mountpoint": JSONValue(text: client.mountpoint),
         ]
         members["health"] = try JSONValue(record: client.health ?? .notReported)
-        members["refusals"] = try client.refusals.map { try JSONValue(record: $0) }
+        members["refusals"] = try JSONValue(record: client.refusals)
         members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
         for (name, limit) in client.limits {

@@ -14,10 +14,9 @@ enum ListenerRoutes {
         var status: ListenerState
         /// Nil in a summary by type.
         var bind: String?
-        /// Nil in a summary by type, and so are the details.
+        /// The login, the details and the refusals are nil in a summary by type.
         var login: LoginRecord?
         var details: ListenerDetails?
-        /// Also nil from a node that does not count them.
         var refusals: [RefusalRecord]?
     }
     /// Of the nodes that are not unknown.
@@ -25,13 +24,13 @@ enum ListenerRoutes {
         /// By kind.
         var counts: [String: Int]
         var causes: [RefusalRecord]
-        /// The nodes that did not answer, or whose version does not count.
+        /// These nodes did not answer.
         var unknownNodes: [String]
 
         init(_ nodes: [NodeListener], missing: [String]) {
             causes = nodes.flatMap { $0.refusals ?? [] }.merged
             counts = causes.counts
-            unknownNodes = (missing + nodes.filter { $0.refusals == nil }.map(\.node)).sorted()
+            unknownNodes = missing.sorted()
         }
     }
     /// Of all nodes.
@@ -40,7 +39,7 @@ enum ListenerRoutes {
         var state: String
         /// Null while a node is unknown.
         @Nullable var clientsWithoutLogin: Int?
-        /// The nodes that did not answer, or whose version does not tell.
+        /// These nodes did not report whether they require a login.
         var unknownNodes: [String]
     }
     struct Listener: ControlMessage {

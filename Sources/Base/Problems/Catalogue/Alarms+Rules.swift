@@ -9,11 +9,10 @@ extension Alarms {
             "rule_state_unavailable", .problem, .rules, about: .rule,
             title: ("A rule cannot store its inputs", "有规则无法存储输入"),
             meaning: (
-                "A stateful rule cannot store inputs: there is no quorum, its queue is full, or a node is not "
-                    + "upgraded.",
-                "有状态的规则无法存储输入：集群没有多数派、队列已满，或有节点尚未升级。"
+                "A stateful rule cannot store inputs: there is no quorum or no disk space, or its queue is full.",
+                "有状态的规则无法存储输入：集群没有多数派、磁盘空间不足，或队列已满。"
             ),
-            remedy: "Check the quorum and the nodes' versions: sluice ctl cluster status"
+            remedy: "Check the quorum and the nodes' disks: sluice ctl cluster status"
         ) {
             Wording(
                 subject: $0.rule, details: ["rule_id": .text($0.rule)],

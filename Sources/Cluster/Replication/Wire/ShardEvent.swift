@@ -66,7 +66,6 @@ package enum ShardEvent {
             begin(4, epoch)
             buffer.append(counted: client)
             holder.append(to: buffer)
-            // Version 0.4 reads this byte as a flag.
             buffer.append(!isCleanStart ? 0 : isAccepted ? 2 : 1 as UInt8)
         case .refused(let client, let refusal, let epoch, let isHolderUp):
             begin(5, bytes: client)

@@ -40,7 +40,7 @@ package struct ArchiveFilter: Sendable, Codable {
     /// Rule SQL: what follows WHERE, and what follows SELECT.
     package var condition: String?
     package var selection: String?
-    /// Nil from a node of version 0.4.
+    /// It is nil until ``version`` is set, as in a replay that version 0.4 has saved.
     private var versionNumber: Int?
     /// Nil for the rows. Of the other conditions, only the archive, the period and the id apply to trace records.
     package var series: ArchiveSeries?

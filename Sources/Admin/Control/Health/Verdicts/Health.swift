@@ -49,7 +49,7 @@ package struct Health: ControlMessage, Equatable {
     package static let notReported = Health(
         .notReported,
         "No node has reported on it. It has just been added or removed.",
-        next: "Ask again, or finish the upgrade.")
+        next: "Ask again.")
 }
 
 extension Health {
@@ -77,7 +77,7 @@ extension Health {
         } else {
             verdict = Health(
                 .nodeMissing, sentence + " The other nodes report no problem.",
-                next: "Start or upgrade the nodes that do not answer: sluice ctl cluster status")
+                next: "Start the nodes that do not answer: sluice ctl cluster status")
         }
         verdict.missingNodes = missingNodes
         return verdict
