@@ -6,7 +6,8 @@ struct TextDecodingTests {
 
     static let texts: [([UInt8], Encoding, String)] = [
         ([], .utf8, ""), ([], .gbk, ""), ([0xFF, 0xFE], .utf8, ""),
-        ([0xC3, 0xA9], .utf8, "é"), ([0xE9], .windows1252, "é"), ([0x80], .windows1252, "€"), ([0x61], .windows1252, "a"),
+        ([0xC3, 0xA9], .utf8, "é"), ([0xE9], .windows1252, "é"), ([0x80], .windows1252, "€"),
+        ([0x61], .windows1252, "a"),
         ([0xC4, 0xA3, 0xBE, 0xDF], .gbk, "模具"), ([0xD7, 0xA8, 0xD2, 0xB5], .gbk, "专业"),
         ([0x84, 0x31, 0x95, 0x33, 0xB1, 0xB1], .gb18030, "北"),
         ([0xB1, 0xB1], .gbk, "北"), ([0xA5, 0x5F], .big5, "北"),

@@ -7,7 +7,9 @@ struct StoredTableTests {
     private func sources(_ csv: String, encoding: String) throws -> [SourceFile] {
         let source = SourceFile(name: "t.yaml", text: "tables: {t: {file: t.csv, key: 编号, encoding: \(encoding)}}")
         let entry = try #require(RuleDocuments([source])[.table].first)
-        let attachment = Attachment(kind: .table, owner: entry, partPrefix: "t#", paths: []) { .success(Array(csv.utf8)) }
+        let attachment = Attachment(kind: .table, owner: entry, partPrefix: "t#", paths: []) {
+            .success(Array(csv.utf8))
+        }
         return [source] + AttachedData.parts(of: attachment)
     }
 

@@ -1,6 +1,6 @@
-/// The 64-bit FNV-1a hash. It is stored and compared between nodes, so it must not change. It does not protect secrets.
+/// These 64-bit hashes are stored and compared between nodes, so they must not change. They do not protect secrets.
 public enum FNV1a {
-    /// The hash of no bytes.
+    /// Every hash starts from this value.
     @inlinable @inline(__always) public static var basis: UInt64 { 0xCBF2_9CE4_8422_2325 }
 
     @inlinable @inline(__always)
@@ -15,6 +15,6 @@ public enum FNV1a {
 }
 
 extension String {
-    /// The ``FNV1a`` hash of its UTF-8 bytes.
+    /// The hash covers the string's UTF-8 bytes.
     package var fnv1a: UInt64 { FNV1a.hash(utf8) }
 }

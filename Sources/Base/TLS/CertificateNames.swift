@@ -1,16 +1,16 @@
 import Buffers
 import CSSL
 
-/// The names of a certificate's owner. [RFC 5280 §4.1.2.6, §4.2.1.6]
+/// A certificate names its owner in its subject and in its alternative names. [RFC 5280 §4.1.2.6, §4.2.1.6]
 ///
 /// Stored access rules and sessions contain these texts, so their spelling must not change. `X509_NAME_print_ex` cannot
 /// write the subject: it escapes more characters, and names more attribute types with each version of OpenSSL.
 package struct CertificateNames {
-    /// The subject's last common name.
+    /// If the subject has several common names, the last one counts.
     package private(set) var commonName: String?
-    /// `CN=device-1,O=Acme`, with the most specific part first. [RFC 4514]
+    /// The most specific part comes first, as in `CN=device-1,O=Acme`. [RFC 4514]
     package private(set) var subject = ""
-    /// The DNS names, mail addresses and URIs, in order.
+    /// The list has the DNS names, mail addresses and URIs in the certificate's order.
     package private(set) var alternativeNames: [String] = []
 
     private static let attributeNames = [

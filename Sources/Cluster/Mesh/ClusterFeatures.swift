@@ -1,9 +1,8 @@
-/// The feature levels. A cluster uses only the features that all of its members have.
+/// A feature level numbers the features that a version has. A cluster uses only those that all of its members have.
 package enum ClusterFeatures {
-    /// The level of this version.
     package static let level: UInt32 = 10
-    /// The level of version 0.5, whose features this version uses without asking. It links to no node below this level, and
-    /// a leader raises a new or stored cluster to it.
+    /// Version 0.5 has this level, and its features are used without a check. A node links to no node below this level,
+    /// and a leader raises a new or stored cluster to it.
     package static let oldestSupported: UInt32 = 9
     /// From this level on, the history of the rules is bounded in bytes too. Stored entries may be from before it.
     package static let boundedHistory: UInt32 = 7

@@ -40,7 +40,8 @@ struct LibuvDirectory {
         return member
     }
 
-    /// `FIRST-LAST`: the newest run without a gap. Older ones are left over from an installed snapshot.
+    /// Closed segments are named `FIRST-LAST`. Only the newest run without a gap counts, since older ones are left
+    /// over from an installed snapshot.
     private var closedSegments: [(name: String, indexes: ClosedRange<UInt64>)] {
         let all = names.compactMap { name -> (name: String, indexes: ClosedRange<UInt64>)? in
             guard let numbers = Self.numbers(in: name, after: ""), numbers.count == 2, numbers[0] > 0,
@@ -52,14 +53,14 @@ struct LibuvDirectory {
         return Array(all[(gap ?? 0)...])
     }
 
-    /// `open-NUMBER`, in order.
+    /// Open segments are named `open-NUMBER`, and are read in that order.
     private var openSegments: [String] {
         names.compactMap { name in Self.numbers(in: name, after: "open-").map { (name, $0[0]) } }
             .sorted { $0.1 < $1.1 }.map(\.0)
     }
 
-    /// The newer of `metadata1` and `metadata2`: u64 format (1) · u64 version · u64 term · u64 vote. They have no checksum,
-    /// so Sluice wrote `ballot` after them: "SLUIVOTE" · u64 term · u64 vote · u64 CRC32C.
+    /// Reads the newer of `metadata1` and `metadata2`: u64 format (1) · u64 version · u64 term · u64 vote. They have
+    /// no checksum, so Sluice wrote `ballot` after them: "SLUIVOTE" · u64 term · u64 vote · u64 CRC32C.
     private func ballot() throws(ConsensusStartError) -> Ballot {
         var newest: (version: UInt64, ballot: Ballot) = (0, Ballot())
         for name in ["metadata1", "metadata2"] {

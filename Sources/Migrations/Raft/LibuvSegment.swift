@@ -1,7 +1,7 @@
 import Buffers
 import Consensus
 
-/// The entries in a segment file of libraft's libuv layer: u64 format (1), then batches, then zeros.
+/// A segment file of libraft's libuv layer has a u64 format (1), then batches of entries, then zeros.
 ///
 ///     batch  u32 CRC of the headers · u32 CRC of the data · the entries' headers · their data
 struct LibuvSegment {
@@ -9,11 +9,11 @@ struct LibuvSegment {
         (0..<8).reduce(byte << 24) { crc, _ in crc & 0x8000_0000 != 0 ? crc << 1 ^ 0x04C1_1DB7 : crc << 1 }
     }
 
-    /// Up to the first batch that is not intact.
+    /// The entries end before the first batch that is not intact.
     private(set) var entries: [RaftEntry] = []
-    /// The offset after them.
+    /// The intact batches end at this offset.
     private(set) var end = 0
-    /// Only zeros follow them.
+    /// Only zeros follow the intact batches.
     private(set) var isWhole = false
     /// The format is unknown, or a batch continues beyond the end of the file. Files were allocated ahead, so no torn
     /// write looks like that.
@@ -46,7 +46,7 @@ struct LibuvSegment {
         return true
     }
 
-    /// libraft's CRC: polynomial 0x04C11DB7, most significant bit first.
+    /// libraft's CRC has the polynomial 0x04C11DB7, and takes the most significant bit first.
     static func checksum(_ bytes: Bytes) -> UInt32 {
         let table = table
         return bytes.reduce(0) { $0 << 8 ^ table[Int(UInt32($1) ^ $0 >> 24)] }

@@ -15,7 +15,7 @@ package struct RaftMigration {
 
     package init(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
-    /// Whether the member has a log in the current format.
+    /// The conversion is committed once the member has a log in the current format.
     private var isCommitted: Bool { files.exists(configuration.raftFolder) || files.exists(oldFolder) }
 
     /// Converts the logs of the cluster and of its sessions. The caller holds the data directory's lock.

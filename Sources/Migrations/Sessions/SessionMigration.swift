@@ -20,27 +20,27 @@ package enum SessionMigration {
     }
 }
 
-/// The sessions and delayed messages that version 0.1 stored in the node's own WAL. They stay there until the session log
+/// Version 0.1 stored sessions and delayed messages in the node's own WAL. They stay there until the session log
 /// has imported them. [ADR-0033]
 private struct LegacySessions: ImportSource {
     private enum Table {
         static let subscriptions: UInt32 = 1
         static let released: UInt32 = 2
         static let delayed: UInt32 = 4
-        /// With the deduplication journal and the routes of other nodes, which are not imported.
+        /// The list includes the deduplication journal and the routes of other nodes, which are not imported.
         static let all: [UInt32] = [1, 2, 4, 5, 6]
-        /// Has the number that identifies this WAL's imports.
+        /// This table has the number that identifies this WAL's imports.
         static let imports: UInt32 = 9
     }
 
-    /// The first byte of a queue's name.
+    /// The first byte of a queue's name tells its kind.
     enum Prefix {
         static let session = UInt8(ascii: "s")
-        /// The session's inbound QoS 2 flows.
+        /// Such a queue holds a session's inbound QoS 2 flows.
         static let flows = UInt8(ascii: "x")
-        /// One for each shard, so every such WAL has one.
+        /// Each shard had a journal, so every WAL of version 0.1 has one.
         static let journal = UInt8(ascii: "l")
-        /// Messages for the sessions of a node that was down.
+        /// Such a queue holds messages for the sessions of a node that was down.
         static let node = UInt8(ascii: "n")
     }
 
@@ -152,7 +152,8 @@ private struct LegacySessions: ImportSource {
     {
         let (body, released) = (OutputBuffer(), Set(image.released))
         try SessionExport.forEachMessage(in: queue, of: store) { stored throws(StorageError) in
-            // The note: QoS (2 bits), retain (1), a flag, and the subscription identifier unless the message has a target.
+            // The note has the QoS (2 bits), retain (1), a flag, and the subscription identifier unless the message
+            // has a target.
             let qos = UInt8(stored.note & 3)
             // Its PUBREC was written, and its removal was not.
             if qos == 2, stored.position < image.status.sentBelow,
@@ -184,7 +185,7 @@ private struct LegacySessions: ImportSource {
     }
 }
 
-/// The messages that version 0.1 had queued for the sessions of another node while that was down.
+/// Version 0.1 queued messages for the sessions of another node while that was down.
 ///
 /// `@unchecked Sendable`: nothing in it changes, and only the importer uses the queues.
 private struct LegacyBacklog: ImportSource, @unchecked Sendable {

@@ -100,7 +100,7 @@ final class AccessReplica: @unchecked Sendable {
         }
     }
 
-    /// The tables that nobody has contributed yet, if this node is the one to do so.
+    /// Returns the tables that no node has contributed yet, if this node must contribute them.
     private func tablesToContribute(to state: MetaState) -> [MetaTableName] {
         // A snapshot of an older release lacks tables that the entries after it may have.
         guard state.featureLevel >= ClusterFeatures.oldestSupported else { return [] }

@@ -133,7 +133,7 @@ package struct DoctorFacts: ControlMessage {
         package var sources: [SourceRecord]
         /// Undelivered rows that no other node has.
         package var localRows: Int
-        /// By action id, with those of removed actions and rules. Nil if they cannot be read.
+        /// The counts are by action id, and include removed actions and rules. They are nil if they cannot be read.
         package var deadLetters: [String: Int]?
         /// The ids of the actions that write files.
         package var fileActions: [String]

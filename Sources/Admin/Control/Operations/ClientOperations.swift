@@ -35,7 +35,7 @@ package struct ClientRecord: ControlMessage {
     package var health: Health?
     /// These are the session's denied messages, subscriptions and wills.
     package var refusals: [RefusalRecord]
-    /// By EMQX's names; 0 for no limit.
+    /// The limits have EMQX's names, and 0 means no limit.
     package var limits: [String: Int]
     package var isBridge: Bool
     package var durable: Bool

@@ -24,7 +24,7 @@ package struct ClusterSummary: ControlMessage {
     package var changes: [MemberChange]?
     /// What is wrong, and the next step.
     package var advice: String?
-    /// The same in its parts. A standalone node omits it.
+    /// This has the advice's cause and next step separately. A standalone node omits it.
     package var adviceParts: Advice?
     /// `ok` after a change, like the next.
     package var result: String?
@@ -58,7 +58,7 @@ package struct ClusterSummary: ControlMessage {
         @Nullable package var failure: String?
         /// Null if the node has not answered.
         @Nullable package var sessionLog: SessionLogRecord?
-        /// They are absent while the node is down.
+        /// The facts are absent while the node is down.
         package var facts: FactsRecord?
 
         private enum CodingKeys: String, CodingKey {

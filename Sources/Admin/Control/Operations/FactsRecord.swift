@@ -7,7 +7,6 @@ package struct FactsRecord: ControlMessage {
         /// `isolated`.
         package var kind: String
         package var message: String
-        /// The next step.
         package var remedy: String?
     }
 
@@ -19,9 +18,9 @@ package struct FactsRecord: ControlMessage {
     @Nullable package var sessionLag: Int?
     /// `ok`, `slow`, `stalled`, `full` or `failed`.
     package var disk: String
-    /// How long its latest write to a Raft log took, with the sync. It is absent for a replicant.
+    /// The node's latest write to a Raft log took this long, with the sync. A replicant omits it.
     package var syncMs: Int?
-    /// For how long it was paused or had no CPU time in the last 30 seconds.
+    /// In the last 30 seconds, the node was paused or had no CPU time for this long.
     package var pausedMs: Int?
     /// Its system clock minus the cluster's time; null if unknown.
     @Nullable package var clockSkewMs: Int?

@@ -50,7 +50,7 @@ package enum NodeOperations {
         package var connections: Int
         package var sessions: Int
         package var host: HostStatus
-        /// Whether `sluice init` has written its configuration.
+        /// It is true if `sluice init` has written the node's configuration.
         package var isFromInit: Bool
     }
 

@@ -8,7 +8,7 @@ package struct Overview: ControlMessage {
     /// The node that was asked.
     package var node: String
     package var version: String
-    /// The highest version of rules.
+    /// The node supports rules up to this version.
     package var ruleVersion: Int
     package var cluster: ClusterSummary
     package var missingNodes: [String]

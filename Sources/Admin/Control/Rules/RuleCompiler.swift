@@ -123,8 +123,8 @@ final class RuleCompiler: Sendable {
 }
 
 extension MetaState {
-    /// A lone node has them from its start, while its member entry may still be that of the previous release. Once the
-    /// cluster has the level, a member that restarts below it changes nothing.
+    /// A lone node has the new defaults from its start, although its member entry may be that of the previous release.
+    /// Once the cluster has the level, a member that restarts below it changes nothing.
     var hasStateDefaults: Bool {
         let level = ClusterFeatures.stateDefaults
         return members.count == 1 || featureLevel >= level || members.values.allSatisfy { $0.featureLevel >= level }

@@ -113,7 +113,7 @@ package final class SettingsDeployment: Sendable {
         return changes.keys.filter { !Self.isLive($0) }.sorted()
     }
 
-    /// Whether it is one of the live keys, or below one.
+    /// A key below a live key is live too.
     private static func isLive(_ key: String) -> Bool {
         BrokerConfiguration.liveKeys.contains { (key + ".").utf8.starts(with: ($0 + ".").utf8) }
     }

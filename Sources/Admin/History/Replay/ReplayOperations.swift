@@ -88,7 +88,8 @@ package struct JobRecord: ControlMessage {
     /// The time of the last message that it has read.
     package var reached: Int64?
     package var resumable: Bool?
-    /// Whether the archives lack messages that it was asked for. The notes say which. It is nil in a replay that version 0.4 has saved.
+    /// It is true if the archives lack requested messages, and the notes then say which. It is nil in a replay
+    /// that version 0.4 has saved.
     package var hasGaps: Bool?
     /// Set for a stateful rule.
     package var backfill: BackfillCounts?

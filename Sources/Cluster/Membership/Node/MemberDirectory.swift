@@ -14,7 +14,7 @@ final class MemberDirectory: Sendable {
     private let phase: MembershipPhase
     private let engine: MetaEngine
     private let state = Mutex(Linked())
-    /// The latest hello of each member.
+    /// Only each member's latest hello is kept.
     private let hellos = Mutex<[NodeName: MeshHello]>([:])
 
     init(_ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine) {

@@ -1,4 +1,4 @@
-/// How a node stands with the session log's leader. [ADR-0036]
+/// The mode says whether the session log's leader serves a node, and what the node may have missed otherwise. [ADR-0036]
 ///
 /// The log is *unavailable* once it has confirmed nothing for ``ClusterTimeouts/sessionLog``. Only a leader that serves the
 /// node ends that.
@@ -21,8 +21,8 @@ package enum SessionLogMode: UInt8, CaseIterable, Sendable {
     case cutOff
 
     /// - Parameters:
-    ///   - isOverdue: whether the log has confirmed nothing for too long.
-    ///   - peers: what the other nodes report; nil if there are none.
+    ///   - isOverdue: The log has confirmed nothing for too long.
+    ///   - peers: The other nodes have reported this. It is nil if there are none.
     init(isServed: Bool, isOverdue: Bool, peers: LeaderProbe.Finding?) {
         self =
             switch (isServed, isOverdue, peers) {
@@ -37,8 +37,8 @@ package enum SessionLogMode: UInt8, CaseIterable, Sendable {
             }
     }
 
-    /// The table of transitions. A node asks its peers only after it has lost its leader, and their answers take time, so
-    /// the modes that rest on answers are reached in steps.
+    /// A node asks its peers only after it has lost its leader, and their answers take time, so it reaches the
+    /// modes that rest on answers in steps.
     func mayBecome(_ next: SessionLogMode) -> Bool {
         switch next {
         case .served, .stalled, .down, .leaderless: true

@@ -1,6 +1,7 @@
 import RowQueue
 
-/// What a node can do with the session log at the moment. Its eight fields take a byte each, so one atomic load reads it.
+/// The state says what a node can do with the session log at the moment. Its eight fields take a byte each, so one
+/// atomic load reads it.
 package struct SessionLogState: Equatable, Sendable {
     package enum Cores: UInt8, Sendable {
         case one
@@ -9,10 +10,10 @@ package struct SessionLogState: Equatable, Sendable {
         case several
     }
 
-    /// See ``ClusterView/isDiscovering`` and ``ClusterView/isJoining``.
+    /// The first two cases mirror ``ClusterView/isDiscovering`` and ``ClusterView/isJoining``.
     package enum Entry: UInt8, Sendable { case discovering, joining, complete }
 
-    /// Whether the node has been sent the filters of the persistent sessions.
+    /// The leader sends each node the filters of the persistent sessions.
     enum Filters: UInt8 {
         case missing
         /// Sessions of an earlier version are being imported. Persistent clients and their publishers wait.
@@ -20,7 +21,7 @@ package struct SessionLogState: Equatable, Sendable {
         case received
     }
 
-    /// How much of the node's batches is unconfirmed.
+    /// The backlog consists of the node's batches that the log has not confirmed.
     enum Backlog: UInt8 {
         case short
         /// Publishers should wait.
@@ -32,7 +33,7 @@ package struct SessionLogState: Equatable, Sendable {
     package var mode = SessionLogMode.waiting
     package var entry = Entry.complete
     package var cores = Cores.one
-    /// Whether the cluster has other nodes. While a member is removed, this and `cores` may change in either order.
+    /// While a member is removed, `hasPeers` and `cores` may change in either order.
     package var hasPeers = false
     /// This core's store has not caught up with the leader's since it started or was copied, or the core does not vote yet.
     package var isCatchingUp = false
@@ -40,23 +41,23 @@ package struct SessionLogState: Equatable, Sendable {
     var filters = Filters.missing
     var backlog = Backlog.short
 
-    /// Whether the node hears from a leader that has accepted it.
+    /// The node hears from a leader that has accepted it.
     package var isServed: Bool { mode == .served || mode == .stalled }
-    /// Whether the outcome of the unconfirmed batches counts as unknown.
+    /// The outcome of the unconfirmed batches counts as unknown.
     package var isUnavailable: Bool { mode != .served && mode != .waiting && mode != .unverified }
-    /// Whether a leader may serve other nodes, which the node expects to find out soon. Publishers wait.
+    /// A leader may serve other nodes, which the node expects to find out soon. Publishers wait.
     package var isUnverified: Bool { mode == .unverified || mode == .bypassed }
-    /// Whether other nodes may have taken over this node's sessions.
+    /// Other nodes may have taken over this node's sessions.
     package var mayBeFenced: Bool { isUnverified || mode == .cutOff }
     package var isReplicated: Bool { cores != .one }
     package var isUpgrading: Bool { filters == .importing }
-    /// Whether the node may not know all filters, so that QoS 1 and 2 messages wait or go to the log.
+    /// The node may not know all filters, so QoS 1 and 2 messages wait or go to the log.
     package var lacksFilters: Bool { filters != .received || mayBeFenced }
     package var isBehind: Bool { backlog != .short }
     package var isOverfull: Bool { backlog == .overfull }
     package var refusesWrites: Bool { isUnavailable || isDiskFull }
     package var acceptsWrites: Bool { mode == .served && !isDiskFull }
-    /// Whether publishers of stored messages should wait.
+    /// Publishers of stored messages should wait.
     package var delaysWrites: Bool { (isBehind || lacksFilters) && !refusesWrites }
 
     var bits: UInt64 { unsafeBitCast(self, to: UInt64.self) }

@@ -137,7 +137,8 @@ package enum TextDecoding {
         }
         let text = output.dropLast(left.output).map { UInt8(bitPattern: $0) }
         guard left.input == 0 else {
-            throw Failure(after: text[...], "is not \(encoding.rawValue) text", next: "correct `encoding`, or \(saveAsCSV)")
+            throw Failure(
+                after: text[...], "is not \(encoding.rawValue) text", next: "correct `encoding`, or \(saveAsCSV)")
         }
         // GB18030 has a byte order mark of its own.
         return text.starts(with: byteOrderMark) ? Array(text[3...]) : text

@@ -24,14 +24,17 @@ struct RuleTables {
         definitions = given
         for entry in documents[.table] where given[entry.name] == nil {
             var context = ReadContext(path: ResourceKind.table.path + [entry.name])
-            let (parts, isStored) = (documents.parts(of: .table, entry.name), storedFiles.contains(entry.key.source.name))
+            let (parts, isStored) = (
+                documents.parts(of: .table, entry.name), storedFiles.contains(entry.key.source.name)
+            )
             definitions[entry.name] = Self.read(entry, parts, isStored: isStored, &context)
             problems += context.problems
             if definitions[entry.name] == nil { broken[entry.name] = context.problems.filter { $0.severity == .error } }
         }
     }
 
-    private static func read(_ entry: YAMLEntry, _ parts: [YAMLNode], isStored: Bool, _ context: inout ReadContext) -> TableDefinition?
+    private static func read(_ entry: YAMLEntry, _ parts: [YAMLNode], isStored: Bool, _ context: inout ReadContext)
+        -> TableDefinition?
     {
         guard let values = TableFields.all.read(entry.value, &context), context.errorCount == 0 else { return nil }
         let content = DefinitionContent(entry.value.canonicalJSON, AttachedData.fingerprint(parts))
@@ -54,7 +57,8 @@ struct RuleTables {
     }
 
     /// - Parameter parts: see ``AttachedData``.
-    private static func table(_ name: String, _ values: ConfigValues, parts: [YAMLNode], asStored: Bool) throws(TableReader.Refusal)
+    private static func table(_ name: String, _ values: ConfigValues, parts: [YAMLNode], asStored: Bool)
+        throws(TableReader.Refusal)
         -> LookupTable
     {
         let reader = TableReader(name, values)
@@ -70,6 +74,7 @@ struct RuleTables {
             throw reader.refusal(file, "its file \(path) cannot be read: \(error.reason)")
         }
         let isYAML = RuleFileFinder.extensions.contains { path.lowercased().hasSuffix(".\($0)") }
-        return try isYAML ? reader.read(yaml: bytes, at: path, namedBy: file) : reader.read(csv: bytes, at: path, asStored: asStored)
+        return try isYAML
+            ? reader.read(yaml: bytes, at: path, namedBy: file) : reader.read(csv: bytes, at: path, asStored: asStored)
     }
 }
