@@ -10,6 +10,7 @@ SIMULATION is the program built from the copy, and the ARGs are its first and la
 switches exist only in the copy. Tests/Simulation/planted-faults.toml defines the faults.
 """
 
+import itertools
 import json
 import os
 import re
@@ -18,7 +19,7 @@ import subprocess
 import sys
 import tempfile
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -55,12 +56,10 @@ def load_faults() -> list[Fault]:
     return [Fault(name, **fields) for name, fields in table.items()]
 
 
-def require_unambiguous_checks(faults: list[Fault]) -> None:
-    """A changed history may run into a known fault of the product, which must not count as a planted one."""
-    known = re.findall(r"^\d+ (\S+)", (ROOT / "Tests/Simulation/known-failures.txt").read_text(), re.MULTILINE)
-    for fault in faults:
-        if shared := sorted(set(fault.checks) & set(known)):
-            sys.exit(f"The planted fault {fault.name} and known-failures.txt both name: {' '.join(shared)}")
+def load_known_failures() -> list[tuple[int, str]]:
+    """The seed and the check of each line."""
+    text = (ROOT / "Tests/Simulation/known-failures.txt").read_text(encoding="utf-8-sig")
+    return [(int(seed), check) for seed, check in re.findall(r"^[ \t]*(\d+)[ \t]+(\S+)", text, re.MULTILINE)]
 
 
 def patched_files(faults: list[Fault]) -> dict[str, str]:
@@ -97,30 +96,50 @@ def prepare(faults: list[Fault]) -> None:
         (COPY / ".deps").symlink_to(ROOT / ".deps")
 
 
-def first_violation(fault: Fault, command: list[str]) -> str | None:
+def first_violation(fault: Fault, checks: list[str], command: list[str]) -> str | None:
     environment = {**os.environ, fault.switch: "1", "LLVM_PROFILE_FILE": os.devnull}
-    command = [*command, "--until", ",".join(fault.checks)]
+    command = [*command, "--until", ",".join(checks)]
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if result.returncode not in (0, 1):
         sys.exit(f"{fault.name}: the simulation did not run: {result.stdout}{result.stderr}")
-    found = re.search(rf"^FAILED: (seed \d+ \[({'|'.join(fault.checks)})\].*)", result.stdout, re.MULTILINE)
+    found = re.search(rf"^FAILED: (seed \d+ \[({'|'.join(checks)})\].*)", result.stdout, re.MULTILINE)
     return found[1] if found else None
 
 
-def is_caught(fault: Fault, command: list[str]) -> bool:
-    simulation, _first_seed, _last_seed, *options = command
-    found = first_violation(fault, [simulation, str(fault.likely_seed), *options]) or first_violation(fault, command)
-    print(f"{fault.name}: caught by {found}" if found else f"{fault.name}: NOT CAUGHT", flush=True)
-    return found is not None
+def is_caught(fault: Fault, command: list[str], known: list[tuple[int, str]]) -> bool:
+    """A known fault of the product must not count as the planted one, so the listed seeds are left out. The planted fault
+    changes the other histories, which may then meet the known fault too. So a listed check counts only in `likely_seed`."""
+    simulation, first_seed, last_seed, *options = command
+    known_seeds, known_checks = {seed for seed, _ in known}, {check for _, check in known}
+
+    def search(seeds: Iterable[int], checks: list[str]) -> str | None:
+        for is_known, group in itertools.groupby(seeds, key=known_seeds.__contains__):
+            span = [str(seed) for seed in group]
+            if checks and not is_known:
+                if found := first_violation(fault, checks, [simulation, span[0], span[-1], *options]):
+                    return found
+        return None
+
+    seeds = range(int(first_seed), int(last_seed) + 1)
+    unlisted = [check for check in fault.checks if check not in known_checks]
+    if found := search([fault.likely_seed], fault.checks) or search(seeds, unlisted):
+        print(f"{fault.name}: caught by {found}", flush=True)
+        return True
+    print(f"{fault.name}: NOT CAUGHT", flush=True)
+    if doubtful := search(seeds, [check for check in fault.checks if check in known_checks]):
+        print(f"  A known fault of the product fails the same check as {doubtful}")
+        print(f"  replay: {fault.switch}=1 {simulation} {doubtful.split()[1]} --trace")
+        print("  If the planted fault is the cause, make that seed its likely_seed.", flush=True)
+    return False
 
 
 def run(faults: list[Fault], command: list[str]) -> None:
-    require_unambiguous_checks(faults)
+    known = load_known_failures()
     by_name = {fault.name: fault for fault in faults}
     names = os.environ.get("FAULTS", "").split() or list(by_name)
     if unknown := [name for name in names if name not in by_name]:
         sys.exit(f"Unknown planted faults: {' '.join(unknown)}")
-    caught = sum(is_caught(by_name[name], command) for name in names)
+    caught = sum(is_caught(by_name[name], command, known) for name in names)
     print(f"Planted faults: {caught} of {len(names)} caught")
     sys.exit(0 if caught == len(names) else 1)
 
@@ -182,7 +201,6 @@ def main() -> None:
     match sys.argv[1:]:
         case ["check"]:
             patched_files(faults)
-            require_unambiguous_checks(faults)
             print(f"Planted faults: all {len(faults)} apply")
         case ["prepare"]:
             prepare(faults)

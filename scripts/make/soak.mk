@@ -33,7 +33,7 @@ soak-browser:
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
 
 soak-seeds:
-	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + $(SOAK_SEEDS) - 1)) $(KNOWN_FAILURES) --new-seeds
+	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + $(SOAK_SEEDS) - 1)) $(KNOWN_FAILURES)
 
 soak-fuzz:
 	@$(MAKE) --jobs 2 --keep-going --output-sync fuzz-parsers fuzz-binary FUZZ_SECONDS=120

@@ -13,7 +13,7 @@ ON_QUICK_BIN := SLUICE_BIN="$(abspath $(QUICK_BIN))"
 SIMULATION := .build/release/Simulation
 QUICK_SIMULATION := .build/debug/Simulation
 SCENARIOS := Tests/Cases/Cluster/nodes
-TEST_SEEDS := 1 40
+TEST_SEEDS := 1 40 --listed
 KNOWN_FAILURES := --known Tests/Simulation/known-failures.txt
 
 # Optional folders outside the repository. Their checks are reported as skipped when they are missing.

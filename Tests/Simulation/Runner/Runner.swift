@@ -29,7 +29,8 @@ struct Runner {
 
     /// - Returns: whether exactly the known failures occurred, and a long range of seeds has reached each situation.
     mutating func run() throws(RunnerError) -> Bool {
-        for seed in options.seeds where !isStopping {
+        let listed = options.runsListed ? Set(known.entries.map(\.seed)).filter { !options.seeds.contains($0) } : []
+        for seed in [AnySequence(options.seeds), AnySequence(listed.sorted())].joined() where !isStopping {
             for _ in 0..<(options.runsTwice ? 2 : 1) {
                 let process = try SeedProcess(seed: seed)
                 running[process.id] = process
@@ -72,10 +73,6 @@ struct Runner {
             if let entry = known.entry(seed: seed, check: failure.check), entry.isReviewed {
                 knownCount += 1
                 print("known: \(name) \(entry.description)")
-            } else if options.areSeedsNew, known.entries.contains(where: { $0.check == failure.check && $0.isReviewed })
-            {
-                knownCount += 1
-                print("known check: \(name) \(failure.detail)")
             } else {
                 unexpectedCount += 1
                 failedSeeds.insert(seed)

@@ -17,7 +17,7 @@ struct RunnerOptions {
           --jobs N        run N seeds at once (default: the number of CPUs)
           --known FILE    expect exactly the failures that FILE lists for these seeds
           --update        rewrite FILE's lines for these seeds
-          --new-seeds     accept a failure of any check that FILE lists, whatever the seed
+          --listed        also run the seeds that FILE lists
           --until CHECKS  stop at the first unexpected failure of one of these comma-separated checks
         """
 
@@ -27,7 +27,7 @@ struct RunnerOptions {
     private(set) var jobs = sysconf(Int32(_SC_NPROCESSORS_ONLN))
     private(set) var knownPath: String?
     private(set) var updatesKnown = false
-    private(set) var areSeedsNew = false
+    private(set) var runsListed = false
     private(set) var stoppingChecks: Set<Check> = []
     /// The runner has started this process for one seed.
     private(set) var isChild = false
@@ -42,7 +42,7 @@ struct RunnerOptions {
             case "--jobs": jobs = try Self.require(rest.popFirst().flatMap { Int($0) })
             case "--known": knownPath = try Self.require(rest.popFirst())
             case "--update": updatesKnown = true
-            case "--new-seeds": areSeedsNew = true
+            case "--listed": runsListed = true
             case "--until":
                 for name in try Self.require(rest.popFirst()).split(separator: ",") {
                     stoppingChecks.insert(try Self.require(Check(rawValue: String(name))))
@@ -52,7 +52,7 @@ struct RunnerOptions {
             }
         }
         guard let first = numbers.first, let last = numbers.last, numbers.count <= 2, first <= last, jobs > 0,
-            first == last || !isTracing, knownPath != nil || !(updatesKnown || areSeedsNew)
+            first == last || !isTracing, knownPath != nil || !(updatesKnown || runsListed)
         else { throw RunnerError(Self.usage) }
         seeds = first...last
     }
