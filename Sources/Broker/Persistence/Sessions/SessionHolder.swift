@@ -135,13 +135,10 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         storeRows(of: held)
         let reason = session.endReason ?? .sessionEnded
         let deletion = { [unowned self] in delete(epoch: held.epoch, reason: reason, sentBelow: held.sentBelow) }
+        // The log keeps a waiting will for the session's next holder. An end is raised only once the will need not wait any
+        // longer, and the deletion must then share its batch, or the next holder would end the connection again.
         presence.end(epoch: held.epoch, of: session.clientID) { [unverified] in
-            // The log keeps a waiting will, for the session's next holder.
-            if unverified.contains(epoch: held.epoch) {
-                unverified.add(epoch: held.epoch, deletion)
-            } else {
-                deletion()
-            }
+            unverified.run(afterTasksOf: held.epoch, deletion)
         }
     }
 

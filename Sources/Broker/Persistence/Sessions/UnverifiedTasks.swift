@@ -21,6 +21,13 @@ final class UnverifiedTasks {
     /// Runs the tasks if the node is served again, or no leader serves any node.
     func runIfVerified() { if !tasks.isEmpty, !isUnverified { runAll() } }
 
+    /// Runs `task` after the session's other tasks. If their wait is over, all of them run at once.
+    func run(afterTasksOf epoch: UInt64, _ task: @escaping () -> Void) {
+        if contains(epoch: epoch), isUnverified { return add(epoch: epoch, task) }
+        for earlier in tasks.removeValue(forKey: epoch) ?? [] { earlier() }
+        task()
+    }
+
     func runAll() {
         let due = tasks.sorted { $0.key < $1.key }.flatMap(\.value)
         removeAll()
