@@ -13,7 +13,8 @@ final class World {
     let bandwidth: Int
     /// `cluster.snapshot_after`.
     let snapshotKilobytes: Int
-    let durability: Durability
+    /// A scenario may set it before its nodes start.
+    var durability: Durability
     let limits: Limits
     let usesDiscovery: Bool
     let senderPlan: SenderPlan

@@ -7,6 +7,8 @@ import Storage
 final class ProcessFiles: FileOperations, @unchecked Sendable {
     /// The process was killed, so nothing that it does has an effect.
     var isDead = false
+    /// Writes fail without blocking, so that a check can read the files of a process that is being killed.
+    var isReadOnly = false
     private let disk: MemoryDisk
     private let pause: ((Int64) -> Void)?
     private var descriptors: [Int32: MemoryFile] = [:]
@@ -27,6 +29,7 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
     /// Precedes each call that changes the disk.
     /// - Returns: false if the process has ended.
     private func beginChange() -> Bool {
+        guard !isReadOnly else { return false }
         if !isDead { disk.countCall() }
         waitWhileStalled()
         return !isDead

@@ -158,8 +158,12 @@ final class NodeProcess: @unchecked Sendable {
         loops.shards.turn = { [unowned self] in
             if !pendingEvents.isEmpty { for event in exchange(&pendingEvents, with: []) { event() } }
             broker.poll()
-            node.ownBuffer.scan(rules.active.runtime.queues.local, on: node.disk)
+            scanOwnBuffer()
         }
+    }
+
+    private func scanOwnBuffer() {
+        if let rules { node.ownBuffer.scan(rules.active.runtime.queues.local, on: node.disk) }
     }
 
     // MARK: End
@@ -183,7 +187,10 @@ final class NodeProcess: @unchecked Sendable {
 
     func kill(losesPower: Bool) {
         runtime.kill()
-        files.isDead = true
         if losesPower { sockets.powerOff() } else { sockets.kill() }
+        // A turn that the disk has blocked may have written rows, which a power loss takes before the next run's scan.
+        files.isReadOnly = true
+        if isBusy { scanOwnBuffer() }
+        files.isDead = true
     }
 }

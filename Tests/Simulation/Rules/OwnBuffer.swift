@@ -6,7 +6,7 @@ final class OwnBuffer {
     /// The first byte of the names of the store's queues that hold rows.
     private static let streamPrefix = UInt8(ascii: "w")
 
-    private var rows: Set<Row> = []
+    private(set) var rows: Set<Row> = []
     /// The next position to read, by the id of the queue.
     private var positions: [UInt64: UInt64] = [:]
     /// How far the WAL was written at the last scan.

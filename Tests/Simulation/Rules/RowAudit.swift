@@ -159,10 +159,11 @@ final class RowAudit {
     }
 
     private func mayBeDamaged(_ row: Row) -> Bool {
-        guard let holder = order.holder(of: row),
-            let acknowledgement = stream(of: row).messages[row.number].acknowledgement
-        else { return false }
-        return mayHaveLostData(holder, since: acknowledgement.at)
+        let stream = stream(of: row)
+        let message = stream.messages[row.number]
+        guard let holder = order.holder(of: row), let acknowledgement = message.acknowledgement else { return false }
+        // A resent QoS 2 message is acknowledged for the row that its first transmission has made.
+        return mayHaveLostData(holder, since: stream.qos == .exactlyOnce ? message.sentAt : acknowledgement.at)
     }
 
     /// The node's disk is destroyed, with the rows and dead letters that only its own buffer has.
@@ -243,7 +244,8 @@ final class RowAudit {
                 if mayBeDamaged(row) { continue }
                 world.report(
                     .rowLost,
-                    "\(row), which \(acknowledgement.node.name) acknowledged at \(acknowledgement.at) ms, is neither delivered nor a dead letter"
+                    "\(row), first sent at \(sentAt(row)) ms and acknowledged by \(acknowledgement.node.name) at "
+                        + "\(acknowledgement.at) ms, is neither delivered nor a dead letter"
                 )
             }
         }

@@ -3,15 +3,18 @@ import Control
 import JSONTree
 import Membership
 import Mesh
+import Storage
 
 /// A scenario's steps for processes, disks and the network.
 ///
 ///     cores a b c | replicants r      declares and starts them, each as a cluster of its own
 ///     spare-cores d | spare-replicants s      only declares them
 ///     configure autoclean: 1m         sets a key of the `cluster` section on all nodes, for their next starts
+///     durability process              sets it on all nodes, for their next starts; otherwise the seed chooses
 ///     start a b                       returns when their starts have ended, with the time as `took`
 ///     listeners a                     has the result `open` or `closed`
 ///     metric a NAME                   has the counter's value as its result
+///     own-rows a                      has the numbers of the ``Row``s that the checks have seen in the node's own buffer
 ///     stop a b | crash a b | wipe a b         SIGTERM, SIGKILL, and SIGKILL with the loss of the disk
 ///     unplug a                        a power loss that takes all that is not synced
 ///     skip-hours 25                   moves all clocks forward, for nodes that are down
@@ -27,6 +30,7 @@ import Mesh
 ///     latency 200                     delays all packets by that much more
 ///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
 ///     disk a stalled|full|unreadable|ok
+///     disk a stalls-after 1           stalls when it has served that many further writes or syncs
 ///     disk a slow 700                 each sync of a Raft log takes that long, until `ok`
 ///     shard a stalled|ok              its last shard runs neither timers nor tasks
 struct MachineSteps {
@@ -53,6 +57,14 @@ struct MachineSteps {
             return try world.node(labelled: words[0]).process?.isListening == true ? "open" : "closed"
         case ("metric", 2):
             return try world.node(labelled: words[0]).broker.map { .integer($0.metric(words[1])) } ?? .null
+        case ("own-rows", 1):
+            let numbers = try world.node(labelled: words[0]).ownBuffer.rows.map(\.number)
+            return .array(numbers.sorted().map(JSONValue.integer))
+        case ("durability", 1):
+            guard let durability = Durability(rawValue: words[0]) else {
+                throw world.scriptError("\(words[0]) is not a durability")
+            }
+            world.durability = durability
         case ("configure", 2...):
             for node in world.nodes {
                 node.clusterKeys.removeAll { $0.hasPrefix(words[0]) }
@@ -98,6 +110,9 @@ struct MachineSteps {
             disk.room = words[1] == "full" ? 0 : nil
             disk.failsReads = words[1] == "unreadable"
             disk.syncLatency = 0
+        case ("disk", 3) where words[1] == "stalls-after":
+            let disk = try world.node(labelled: words[0]).disk
+            disk.interrupt(afterCalls: try world.number(words[2])) { disk.stalls = 1 }
         case ("disk", 3) where words[1] == "slow":
             try world.node(labelled: words[0]).disk.syncLatency = Int64(world.number(words[2]))
         case ("shard", 2) where ["stalled", "ok"].contains(words[1]):
