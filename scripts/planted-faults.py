@@ -107,8 +107,9 @@ def first_violation(fault: Fault, checks: list[str], command: list[str]) -> str 
 
 
 def is_caught(fault: Fault, command: list[str], known: list[tuple[int, str]]) -> bool:
-    """A known fault of the product must not count as the planted one, so the listed seeds are left out. The planted fault
-    changes the other histories, which may then meet the known fault too. So a listed check counts only in `likely_seed`."""
+    """A known fault of the product must not count as the planted one, so the listed seeds are left out. The planted
+    fault changes the other histories, which may then meet the known fault too. So a listed check counts only in
+    `likely_seed`."""
     simulation, first_seed, last_seed, *options = command
     known_seeds, known_checks = {seed for seed, _ in known}, {check for _, check in known}
 

@@ -31,7 +31,12 @@ if [ "$1" -le {seed} ] && [ {seed} -le "$2" ]; then echo 'FAILED: seed {seed} [{
         ("2 row-lost A fault.", 2, "row-lost", "NOT CAUGHT\nPlanted"),
         ("5 row-lost A fault.", 2, "row-lost", "caught by seed 2"),
         ("5 row-lost A fault.", 6, "crash", "caught by seed 6"),
-        ("1000 row-lost A fault.", 6, "row-lost", "NOT CAUGHT\n  A known fault of the product fails the same check as seed 6"),
+        (
+            "1000 row-lost A fault.",
+            6,
+            "row-lost",
+            "NOT CAUGHT\n  A known fault of the product fails the same check as seed 6",
+        ),
     ],
 )
 def test_any_violation_can_be_listed_and_catches_nothing(tmp_path, monkeypatch, known, seed, check, outcome):
@@ -47,6 +52,8 @@ def test_any_violation_can_be_listed_and_catches_nothing(tmp_path, monkeypatch, 
     (tmp_path / "scripts/simulation").chmod(0o755)
     script = [sys.executable, shutil.copy(ROOT / "scripts/planted-faults.py", tmp_path / "scripts")]
     subprocess.run([*script, "check"], check=True)
-    result = subprocess.run([*script, "run", tmp_path / "scripts/simulation", "1", "9"], capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        [*script, "run", tmp_path / "scripts/simulation", "1", "9"], capture_output=True, text=True, check=False
+    )
     assert outcome in result.stdout
     assert result.returncode == (0 if outcome.startswith("caught") else 1)
