@@ -50,7 +50,7 @@ export default {
   title_row_stuck: "有记录反复投递失败",
   rows_not_replicated: "本应复制的记录目前只保存在此节点上。请启动缺失的核心节点，并保留此节点的数据目录。",
   title_rows_not_replicated: "排队的记录只存在于一块磁盘上",
-  rule_state_unavailable: "有状态的规则无法存储输入：集群没有多数派、队列已满，或有节点尚未升级。",
+  rule_state_unavailable: "有状态的规则无法存储输入：集群没有多数派、磁盘空间不足，或队列已满。",
   title_rule_state_unavailable: "有规则无法存储输入",
   source_disconnected: "MQTT 数据源无法连接或订阅，节点会继续重试。请检查远端 Broker 和连接器。",
   title_source_disconnected: "有数据源已断开",

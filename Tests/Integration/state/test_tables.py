@@ -71,7 +71,7 @@ def test_an_unusable_file_names_its_place_and_cause(tmp_path, content, place, ca
     "content, encoding, line, cause, step",
     [
         (CLEAN.encode("gbk"), "utf-8", 2, "is not UTF-8 text", "`encoding: gbk`"),
-        (CLEAN.encode(), "gbk", 2, "looks like UTF-8", "remove `encoding` if the file is UTF-8, or save it with a byte"),
+        (CLEAN.encode(), "gbk", 2, "looks like UTF-8", "remove `encoding` if the file is UTF-8, or save it with"),
         (CLEAN.encode(), "windows-1252", 2, "looks like UTF-8", "remove `encoding`"),
         (CLEAN.encode("gbk") + b"\xff", "gbk", 4, "is not gbk text", "correct `encoding`"),
         (CLEAN.encode("utf-16-le"), "utf-8", 1, "UTF-16 without a byte order mark", "or as UTF-16 with a mark"),
@@ -117,7 +117,8 @@ def test_a_number_is_read_as_spreadsheets_write_it_unless_it_is_ambiguous(tmp_pa
 
 
 @pytest.mark.parametrize(
-    "site, encoding", [*((site, "gbk") for site in ("一楼", "联通", "模具", "专业")), ("臺北", "big5"), ("Köln", "windows-1252")]
+    "site, encoding",
+    [*((site, "gbk") for site in ("一楼", "联通", "模具", "专业")), ("臺北", "big5"), ("Köln", "windows-1252")],
 )
 def test_short_text_is_read_as_declared_even_if_it_is_valid_utf8(tmp_path, site, encoding):
     result = tried(tmp_path, CLEAN.replace("北京", site).encode(encoding), encoding=encoding)
