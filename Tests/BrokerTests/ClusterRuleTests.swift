@@ -1,6 +1,5 @@
 import Broker
 import ConfigSchema
-import Control
 import Dispatch
 import Glibc
 import Logging
@@ -8,6 +7,8 @@ import Membership
 import Mesh
 import Problems
 import Testing
+
+@testable import Control
 
 /// Rules of several nodes that share one log.
 @Suite("Rules in a cluster") struct ClusterRuleTests {

@@ -1,5 +1,6 @@
-import Control
 import Testing
+
+@testable import Control
 
 /// The verdicts over time and over several nodes, which a real node would need minutes for.
 struct HealthTests {

@@ -1,7 +1,8 @@
-import Broker
 import Logging
 import TLS
 import Testing
+
+@testable import Broker
 
 /// Alarms that begin or end as time passes.
 @Suite struct TimedAlarmTests {

@@ -3,8 +3,9 @@ import Foundation
 import Logging
 import RowQueue
 import RuleEngine
-import Sinks
 import Testing
+
+@testable import Sinks
 
 @Suite struct FileSinkTests {
     private func fast(_ change: (inout WorkerSettings) -> Void = { _ in }) -> WorkerSettings {

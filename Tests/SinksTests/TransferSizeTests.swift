@@ -1,6 +1,6 @@
-import Dispatcher
 import Testing
 
+@testable import Dispatcher
 @testable import Sinks
 
 struct TransferSizeTests {

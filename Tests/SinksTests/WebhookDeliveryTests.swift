@@ -1,9 +1,10 @@
-import Dispatcher
 import Foundation
 import RuleEngine
 import Sinks
 import Synchronization
 import Testing
+
+@testable import Dispatcher
 
 @Suite struct WebhookDeliveryTests {
     @Test func `a row is posted as JSON with its delivery id`() async throws {

@@ -66,7 +66,7 @@ package struct ArchiveRun {
         offline = rule.start(in: rule.makeContext(nowNanoseconds))
         checks = OfflineChecks(rule.compiled, rule.validations, beside: offline.context)
         now = nowNanoseconds
-        summary.checks = checks.all.map { CheckTally($0.id, onInvalid: $0.onInvalid) }
+        summary.checks = checks.all.map { CheckTally(id: $0.id, onInvalid: $0.onInvalid) }
     }
 
     /// Reads a file to its end, and adds to the summary.

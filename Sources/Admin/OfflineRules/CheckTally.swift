@@ -12,11 +12,6 @@ package struct CheckTally: Sendable {
 
     private static let maxFaults = 3
 
-    init(_ id: String, onInvalid: PayloadDeclaration.InvalidAction) {
-        self.id = id
-        self.onInvalid = onInvalid
-    }
-
     mutating func count(_ fault: PayloadFault?, file: String, line: Int) {
         checked += 1
         guard let fault else { return }

@@ -83,8 +83,6 @@ package struct RecoveryReport: Sendable, Equatable {
     /// Records that were read from the log; those that a snapshot covered are not among them.
     package var records = 0
     package var usedSnapshot = false
-
-    package init() {}
 }
 
 /// What happens to a store while it runs, said once for each change.

@@ -17,8 +17,6 @@ package struct SessionLosses: Sendable {
     /// The sessions of ``named``; 0 for one that only has a client id.
     private var sessionIDs: [UInt64] = []
 
-    package init() {}
-
     var isEmpty: Bool { named.isEmpty && others == nil }
 
     /// It allocates only for the first loss of a session.

@@ -10,8 +10,6 @@ package struct HTTPTimings: Sendable, Equatable {
     package var requestStarted = 0
     package var firstByte = 0
     package var total = 0
-
-    package init() {}
 }
 
 /// The result of a transfer. Valid until the transfer starts again.

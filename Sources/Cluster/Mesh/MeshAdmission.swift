@@ -7,29 +7,15 @@ package struct MeshStanding: Sendable, Equatable {
     package var epoch: UInt64
     /// See ``MeshHello``.
     package var membersAsOf: UInt64
-
-    package init(role: NodeRole, nodeID: UInt64, clusterID: UInt64, epoch: UInt64, membersAsOf: UInt64) {
-        self.role = role
-        self.nodeID = nodeID
-        self.clusterID = clusterID
-        self.epoch = epoch
-        self.membersAsOf = membersAsOf
-    }
 }
 
 /// Whether another node is of this one's cluster, as far as this one knows. Pure.
 package struct MeshAdmission: Sendable {
     package var own: MeshStanding
     /// Ids of the other members; 0 where any is let in.
-    package var members: [NodeName: UInt64]
+    package var members: [NodeName: UInt64] = [:]
     /// Ids of those that were.
-    package var removed: Set<UInt64>
-
-    package init(own: MeshStanding, members: [NodeName: UInt64] = [:], removed: Set<UInt64> = []) {
-        self.own = own
-        self.members = members
-        self.removed = removed
-    }
+    package var removed: Set<UInt64> = []
 
     /// - Returns: why it is not let in; nil when it is.
     package func refusal(of name: NodeName, _ other: MeshStanding) -> MeshRefusal? {

@@ -40,19 +40,6 @@ package struct MeshPeer: Sendable, Equatable {
     /// As of the handshake, like the next.
     package var clusterID: UInt64 = 0
     package var epoch: UInt64 = 0
-
-    package init(
-        name: NodeName, role: NodeRole, incarnation: UInt64, nodeID: UInt64, version: String, featureLevel: UInt32,
-        slot: Int
-    ) {
-        self.name = name
-        self.role = role
-        self.incarnation = incarnation
-        self.nodeID = nodeID
-        self.version = version
-        self.featureLevel = featureLevel
-        self.slot = slot
-    }
 }
 
 package enum MeshError: Error, Sendable, Equatable {

@@ -26,11 +26,6 @@ struct Checker {
     private let resources: RuleResources
     let version: RuleVersion
 
-    private init(_ resources: RuleResources, _ version: RuleVersion) {
-        self.resources = resources
-        self.version = version
-    }
-
     /// - Returns: what FROM stands for, each entry once, and the findings in the order of the text.
     static func check(_ statement: Statement, resources: RuleResources) -> (
         topics: [RuleTopic], diagnostics: [Diagnostic]
@@ -54,7 +49,7 @@ struct Checker {
     private static func checker(after statement: Statement, resources: RuleResources) -> (
         checker: Checker, topics: [RuleTopic]
     ) {
-        var checker = Checker(resources, statement.version)
+        var checker = Checker(resources: resources, version: statement.version)
         checker.isStatement = true
         checker.isSplit = statement.stateSpan != nil
         let topics = checker.checkTopics(statement)
@@ -78,7 +73,7 @@ struct Checker {
     static func check(
         _ condition: Expression, over outputs: Set<String>?, resources: RuleResources, version: RuleVersion
     ) -> [Diagnostic] {
-        var checker = Checker(resources, version)
+        var checker = Checker(resources: resources, version: version)
         checker.rowMembers = outputs
         checker.checkCondition(condition)
         return checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound }

@@ -31,7 +31,8 @@ struct AnalyticSplitter {
     ) throws(SplitRefusal) -> Parts {
         let fields = SortedFields(statement.fields, by: .analytic, columns: columns)
         try SplitRefusal.raise(fields.laterAliases + fields.sharedRoots)
-        var splitter = AnalyticSplitter(fields, partitions, defaultKeys.filter { fields.statefulPart(of: $0) == nil })
+        var splitter = AnalyticSplitter(
+            fields: fields, partitions: partitions, defaultKeys: defaultKeys.filter { fields.statefulPart(of: $0) == nil })
         for field in (statement.loop?.fields ?? []) + fields.stateless { splitter.hasher.define(field) }
         splitter.cellHasher = splitter.hasher
         var input = InputStatement(
@@ -54,12 +55,6 @@ struct AnalyticSplitter {
         splitter.shape.captureCount = splitter.captures.count
         input.values = keys + splitter.arguments + splitter.captures.map(\.value)
         return Parts(input: input, shape: splitter.shape, arguments: splitter.computed, output: output)
-    }
-
-    private init(_ fields: SortedFields, _ partitions: [Int: [Expression]], _ defaultKeys: [Expression]) {
-        self.fields = fields
-        self.partitions = partitions
-        self.defaultKeys = defaultKeys
     }
 
     /// The order of the cells and captures is stored.

@@ -25,7 +25,8 @@ struct WindowSplitter {
         // A bare path would hide its column from WHERE.
         let inputFields = fields.stateless.filter { $0.alias?.steps.isEmpty == true }
         let keys = grouping.keys.filter { $0.stateFunction?.isWindow != true }.map { aliased($0, in: inputFields) }
-        var splitter = WindowSplitter(fields, WindowShape(kind: try window(of: grouping), keyCount: keys.count))
+        var splitter = WindowSplitter(
+            fields: fields, shape: WindowShape(kind: try window(of: grouping), keyCount: keys.count))
         for field in inputFields { splitter.inputHasher.define(field) }
         splitter.take(keys: keys)
         let condition = Expression.both(written, grouping.filter)
@@ -53,11 +54,6 @@ struct WindowSplitter {
             input, splitter.shape,
             Statement(body: .select(output), topics: [], condition: having, span: 0..<0, hasAllNames: true)
         )
-    }
-
-    private init(_ fields: SortedFields, _ shape: WindowShape) {
-        self.fields = fields
-        self.shape = shape
     }
 
     /// A key that repeats a field means that field, even if its alias hides a column that the key reads.

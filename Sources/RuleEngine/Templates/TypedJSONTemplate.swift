@@ -31,14 +31,9 @@ package struct TypedJSONTemplate: Sendable {
     package static func compile(
         _ node: JSONTemplateNode, version: RuleVersion = .unversioned, missing: MissingPolicy = .compat
     ) throws(EvaluationError) -> TypedJSONTemplate {
-        var template = TypedJSONTemplate(version, missing)
+        var template = TypedJSONTemplate(version: version, missing: missing)
         try template.add(node)
         return template
-    }
-
-    private init(_ version: RuleVersion, _ missing: MissingPolicy) {
-        self.version = version
-        self.missing = missing
     }
 
     /// Appends the JSON for a row.

@@ -63,9 +63,4 @@ package struct FileSettings: Sendable {
 
     var deletesAcrossPaths: Bool { maxAge != nil || maxBytes != nil }
     var needsMaintenance: Bool { compression != .none || deletesAcrossPaths }
-
-    package init(path: String, baseDirectory: String) {
-        self.path = path
-        self.baseDirectory = baseDirectory
-    }
 }

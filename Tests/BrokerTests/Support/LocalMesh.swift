@@ -1,8 +1,9 @@
 import Broker
 import Buffers
 import Dispatch
-import Mesh
 import Synchronization
+
+@testable import Mesh
 
 /// Links between nodes of this process, without network: each node's mesh has a queue that stands for its thread. Lanes keep
 /// their order; what is under way when a link is cut is lost.

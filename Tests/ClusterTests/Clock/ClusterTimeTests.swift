@@ -1,5 +1,6 @@
-import Mesh
 import Testing
+
+@testable import Mesh
 
 @Suite struct ClusterTimeTests {
     private static let right: Int64 = 1_800_000_000_000_000

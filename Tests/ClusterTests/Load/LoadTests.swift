@@ -1,6 +1,7 @@
-import Membership
 import Mesh
 import Testing
+
+@testable import Membership
 
 @Suite("Load of the nodes") struct LoadTests {
     @Test func `nodes above the threshold give what they have above the average`() {

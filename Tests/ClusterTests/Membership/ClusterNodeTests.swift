@@ -3,10 +3,11 @@ import Dispatch
 import Foundation
 import Glibc
 import Logging
-import Membership
 import Mesh
 import Synchronization
 import Testing
+
+@testable import Membership
 
 @Suite("A node and its cluster") struct ClusterNodeTests {
     private final class Fixture {

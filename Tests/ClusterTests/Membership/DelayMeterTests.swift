@@ -1,6 +1,7 @@
-import Membership
 import Mesh
 import Testing
+
+@testable import Membership
 
 @Suite("Pauses and sync times") struct DelayMeterTests {
     private struct Machine {

@@ -1,6 +1,7 @@
-import Membership
 import Mesh
 import Testing
+
+@testable import Membership
 
 /// Three cores and two replicants without faults. `a` leads the session log, and `b` the log of rules and members.
 private struct Fleet: Sendable {

@@ -1,6 +1,7 @@
-import Membership
 import Mesh
 import Testing
+
+@testable import Membership
 
 @Suite struct HealthDebouncerTests {
     private var debouncer = HealthDebouncer(delayMilliseconds: ClusterTimeouts.standard.alarm)

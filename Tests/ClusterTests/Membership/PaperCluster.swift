@@ -1,6 +1,7 @@
 import Consensus
-import Membership
 import Mesh
+
+@testable import Membership
 
 /// A cluster on paper: requests are reviewed, and the plan's steps are carried out on a model of both Raft groups.
 struct PaperCluster {

@@ -1,9 +1,10 @@
 import Buffers
 import Consensus
-import Membership
 import Mesh
 import TestSupport
 import Testing
+
+@testable import Membership
 
 @Suite("Replicated state") struct MetaStateMachineTests {
     /// Commands as they might come: some good, some refused, some sent twice.

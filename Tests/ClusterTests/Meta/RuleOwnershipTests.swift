@@ -1,5 +1,6 @@
-import Membership
 import Testing
+
+@testable import Membership
 
 /// Whose rules are in force when several nodes have files.
 @Suite("Rule files of several nodes") struct RuleOwnershipTests {

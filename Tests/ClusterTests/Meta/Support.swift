@@ -1,7 +1,8 @@
 import Buffers
 import Consensus
-import Mesh
 import Synchronization
+
+@testable import Mesh
 
 /// Calls between nodes of one process; links can be cut.
 final class LocalNetwork: Sendable {

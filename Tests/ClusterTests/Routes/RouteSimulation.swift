@@ -1,5 +1,6 @@
 import Buffers
-import Mesh
+
+@testable import Mesh
 
 /// Nodes with routes on a network that keeps the order of each pair and otherwise delivers in any order.
 struct RouteSimulation: Scenario {

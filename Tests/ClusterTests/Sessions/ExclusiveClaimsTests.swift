@@ -1,7 +1,8 @@
-import Mesh
 import TestSupport
 import Testing
 import Topics
+
+@testable import Mesh
 
 @Suite struct ExclusiveClaimsTests {
     private final class Subscription {}

@@ -1,6 +1,7 @@
 import Buffers
-import RuleEngine
 import Testing
+
+@testable import RuleEngine
 
 @Suite struct ProtobufTests {
     private typealias Field = ProtobufFieldDescriptor

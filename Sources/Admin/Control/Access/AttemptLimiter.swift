@@ -9,8 +9,6 @@ package struct AttemptLimiter: Sendable {
     private var counts: [String: (count: Int, until: ContinuousClock.Instant)] = [:]
     private var nextSweep: ContinuousClock.Instant?
 
-    package init() {}
-
     /// - Returns: false if one of the limits has been reached.
     package mutating func allows(_ limits: [Limit], now: ContinuousClock.Instant) -> Bool {
         if nextSweep.map({ now >= $0 }) ?? true {

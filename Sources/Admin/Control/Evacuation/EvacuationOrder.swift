@@ -18,8 +18,6 @@ package struct EvacuationOrder: Codable, Sendable, Equatable {
     package var closesListeners = false
     /// The node does not come back under its address.
     package var isPermanent = false
-
-    package init() {}
 }
 
 /// Persists the order, so that a drained node stays drained after a restart.

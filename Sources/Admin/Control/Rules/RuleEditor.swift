@@ -41,8 +41,6 @@ package final class RuleEditor: Sendable {
         /// Whether the files come from a caller without access to the host.
         package var isRestricted = false
         package var by = "sluice rules apply"
-
-        package init() {}
     }
 
     /// Large files take longer to check than small ones take to commit. After so many lost races, or one so slow,

@@ -26,11 +26,6 @@ package struct RuleTestRunner {
     /// What counts the branches, when that is wanted.
     private var coverage: CoverageCollector?
 
-    private init(_ sources: [SourceFile], _ nodeName: String) {
-        self.sources = sources
-        self.nodeName = nodeName
-    }
-
     /// All tests of all transformations and rules, in the files' order.
     ///
     /// - Parameters:
@@ -47,7 +42,7 @@ package struct RuleTestRunner {
     package static func runWithCoverage(
         _ sources: [SourceFile], nodeName: String = "sluice@127.0.0.1", filter: String? = nil
     ) -> (results: [RuleTestResult], coverage: [RuleCoverageReport]) {
-        var runner = RuleTestRunner(sources, nodeName)
+        var runner = RuleTestRunner(sources: sources, nodeName: nodeName)
         runner.coverage = CoverageCollector()
         let results = runner.run(filter, nil).map(\.result)
         return (results, runner.coverage?.reports ?? [])
@@ -86,7 +81,7 @@ package struct RuleTestRunner {
         _ sources: [SourceFile], nodeName: String = "sluice@127.0.0.1", filter: String? = nil,
         deadline: ContinuousClock.Instant? = nil
     ) -> [Trial] {
-        var runner = RuleTestRunner(sources, nodeName)
+        var runner = RuleTestRunner(sources: sources, nodeName: nodeName)
         return runner.run(filter, deadline)
     }
 

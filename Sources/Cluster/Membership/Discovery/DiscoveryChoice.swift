@@ -10,13 +10,6 @@ package enum DiscoveryChoice {
         package var clusterID: UInt64 = 0
         /// See ``ClusterMarker/pending``.
         package var isPending = false
-
-        package init(name: String, address: String, clusterSize: Int, clusterName: String) {
-            self.name = name
-            self.address = address
-            self.clusterSize = clusterSize
-            self.clusterName = clusterName
-        }
     }
 
     /// What is at a seed's address.

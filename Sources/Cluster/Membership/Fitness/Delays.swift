@@ -19,8 +19,6 @@ package struct Delays: Sendable, Equatable {
     /// They have been for some seconds, and are recent.
     package var staysSlow = false
 
-    package init() {}
-
     /// A clause about the node; nil if its pauses are too short to explain a failure.
     package static func describePauses(of node: String, milliseconds: Int64) -> String? {
         guard milliseconds >= harmfulPause else { return nil }

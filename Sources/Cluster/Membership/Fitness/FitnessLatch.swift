@@ -25,8 +25,6 @@ package struct FitnessLatch: Sendable {
     private var recoveryDelay = recoveryDelays.lowerBound
     private var unreplacedSince: Int64?
 
-    package init() {}
-
     /// - Parameter replaceable: the duties that other nodes can take over.
     package mutating func update(faults: [Fault], replaceable: Duties, now: Int64) {
         let step = min(now - (updatedAt ?? now), Self.maxStep)

@@ -17,8 +17,6 @@ package struct NodeFacts: Sendable, Equatable {
         package var sendsTo: Set<String> = []
         /// The members whose Raft messages arrive.
         package var hears: Set<String> = []
-
-        package init() {}
     }
 
     /// What the session log does for a node.
@@ -75,11 +73,6 @@ package struct NodeFacts: Sendable, Equatable {
     package var verdict = FitnessVerdict()
     package var seniority = Seniority()
     package var delays = Delays()
-
-    package init(name: String, role: NodeRole) {
-        self.name = name
-        self.role = role
-    }
 
     /// Whether this node's Raft messages get lost on their way to the other one.
     func isUnheard(by other: NodeFacts) -> Bool {

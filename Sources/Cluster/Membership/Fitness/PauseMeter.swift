@@ -10,8 +10,6 @@ package struct PauseMeter: Sendable {
     private var pauses: [Range<Int64>] = []
     private var updatedAt: Int64?
 
-    package init() {}
-
     package var count: Int { pauses.count }
     package var recentMilliseconds: Int64 { updatedAt.map { milliseconds(in: $0 - Delays.window..<$0) } ?? 0 }
 

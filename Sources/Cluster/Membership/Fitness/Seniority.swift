@@ -7,8 +7,6 @@ package struct Seniority: Sendable, Equatable {
     package var firstClientAt: Int64?
     /// The members to which it has not had a link yet.
     package var neverLinked: Set<String> = []
-
-    package init() {}
 }
 
 /// Measures this node's ``Seniority``. Pure.

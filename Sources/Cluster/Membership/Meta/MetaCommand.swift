@@ -37,20 +37,6 @@ package struct RuleChange: Hashable, Sendable {
     package var time: UInt64
     package var by: String
     package var note: String
-
-    package init(
-        owner: String, manifest: Manifest, offer: UInt64, expected: UInt64?, takesOver: Bool, time: UInt64, by: String,
-        note: String
-    ) {
-        self.owner = owner
-        self.manifest = manifest
-        self.offer = offer
-        self.expected = expected
-        self.takesOver = takesOver
-        self.time = time
-        self.by = by
-        self.note = note
-    }
 }
 
 package struct TableChange: Hashable, Sendable {

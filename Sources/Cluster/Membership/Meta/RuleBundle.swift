@@ -46,20 +46,10 @@ package struct RuleBundle: Hashable, Sendable {
         /// As messages call it.
         package var path: String
         package var blob: BlobID
-
-        package init(path: String, blob: BlobID) {
-            self.path = path
-            self.blob = blob
-        }
     }
 
     package var files: [File]
     package var objects: [RuleObject]
-
-    package init(files: [File], objects: [RuleObject]) {
-        self.files = files
-        self.objects = objects
-    }
 
     /// Over the names and hashes of the objects, in any order.
     package static func hash(_ objects: [RuleObject]) -> UInt64 {
@@ -98,8 +88,6 @@ package struct RuleGeneration: Hashable, Sendable {
     package var bundles: [String: RuleBundle] = [:]
     /// By id.
     package var objects: [String: OwnedRuleObject] = [:]
-
-    package init() {}
 
     package var hash: UInt64 { RuleBundle.hash(objects.values.map(\.object)) }
 

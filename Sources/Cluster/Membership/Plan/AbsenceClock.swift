@@ -3,8 +3,6 @@ package struct AbsenceClock {
     /// Monotonic milliseconds at which a member was first missed, by its id.
     private var missedSince: [UInt64: Int64] = [:]
 
-    package init() {}
-
     /// The replicant that has been missed for the longest time, if that is as long as `limit`.
     package func longestMissed(
         _ members: some Collection<ClusterMember>, alive: [String: UInt64], now: Int64, limit: Int64

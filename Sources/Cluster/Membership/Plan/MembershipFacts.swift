@@ -43,13 +43,6 @@ package struct MembershipFacts: Sendable {
     /// By id, why a core should not get a vote or lead.
     package var unfit: [UInt64: String] = [:]
 
-    package init(state: MetaState, meta: GroupMembership, sessions: SessionGroupFacts, alive: Set<UInt64>) {
-        self.state = state
-        self.meta = meta
-        self.sessions = sessions
-        self.alive = alive
-    }
-
     /// The cores without a departure, by name.
     package var stayingCores: [ClusterMember] {
         state.members.values.filter { $0.role == .core && state.departures[$0.id] == nil }.sorted { $0.name < $1.name }

@@ -29,32 +29,6 @@ package enum MembershipReply: Sendable, Equatable {
         package var missing: [String]
         package var standing = Standing.open
         package var recoveries: [RecoveryPoint] = []
-
-        package init(_ state: MetaState, notes: [String] = [], alive: Set<UInt64>) {
-            id = state.clusterID
-            epoch = state.epoch
-            name = state.clusterName
-            sequence = state.sequence
-            members = state.members.values.sorted { $0.name < $1.name }
-            self.notes = notes
-            missing = members.filter { !alive.contains($0.id) }.map(\.name)
-            recoveries = state.recoveries
-        }
-
-        fileprivate init(
-            id: UInt64, epoch: UInt64, name: String, sequence: UInt64, members: [ClusterMember], notes: [String],
-            missing: [String], standing: Standing, recoveries: [RecoveryPoint]
-        ) {
-            self.standing = standing
-            self.recoveries = recoveries
-            self.id = id
-            self.epoch = epoch
-            self.name = name
-            self.sequence = sequence
-            self.members = members
-            self.notes = notes
-            self.missing = missing
-        }
     }
 
     var cluster: Cluster {
@@ -143,5 +117,18 @@ extension MembershipReply {
                 .outcomeUnknown(
                     reason: "\(node) did not respond", next: "try again: completed steps are not repeated"))
         }
+    }
+}
+
+extension MembershipReply.Cluster {
+    package init(_ state: MetaState, notes: [String] = [], alive: Set<UInt64>) {
+        id = state.clusterID
+        epoch = state.epoch
+        name = state.clusterName
+        sequence = state.sequence
+        members = state.members.values.sorted { $0.name < $1.name }
+        self.notes = notes
+        missing = members.filter { !alive.contains($0.id) }.map(\.name)
+        recoveries = state.recoveries
     }
 }

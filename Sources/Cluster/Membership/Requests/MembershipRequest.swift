@@ -16,20 +16,6 @@ package enum MembershipRequest: Sendable, Equatable {
         package var time: UInt64
         /// That of the cluster it has joined by its own account; 0 for none.
         package var clusterID: UInt64
-
-        package init(
-            name: String, id: UInt64, role: NodeRole, address: String, version: String, featureLevel: UInt32,
-            time: UInt64, clusterID: UInt64
-        ) {
-            self.name = name
-            self.id = id
-            self.role = role
-            self.address = address
-            self.version = version
-            self.featureLevel = featureLevel
-            self.time = time
-            self.clusterID = clusterID
-        }
     }
 
     package struct Leave: Sendable, Equatable {
@@ -41,14 +27,6 @@ package enum MembershipRequest: Sendable, Equatable {
         /// Whether it may be alive while somebody else removes it.
         package var mayBeAlive: Bool
         package var time: UInt64
-
-        package init(name: String, id: UInt64, isForced: Bool, mayBeAlive: Bool, time: UInt64) {
-            self.name = name
-            self.id = id
-            self.isForced = isForced
-            self.mayBeAlive = mayBeAlive
-            self.time = time
-        }
     }
 
     package var name: String {

@@ -1,14 +1,9 @@
 /// The failures in its cluster that a node can see.
 package struct ClusterHealth: Sendable, Equatable {
     /// Names of the members that cannot be reached.
-    package var downNodes: Set<String>
+    package var downNodes: Set<String> = []
     /// Nil while the node sees a quorum.
     package var missingLeader: MissingLeader?
-
-    package init(downNodes: Set<String> = [], missingLeader: MissingLeader? = nil) {
-        self.downNodes = downNodes
-        self.missingLeader = missingLeader
-    }
 }
 
 /// Ignores failures that are as short as an election or a restart. A recovery counts at once. Pure.

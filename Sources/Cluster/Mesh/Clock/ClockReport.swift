@@ -16,21 +16,12 @@ package struct ClockReport: Equatable {
     /// See ``ClockSelection/round``.
     var round: Int64
     /// The ``sentAt`` of the last report that the sender has got on this link; 0 before the first.
-    var echo: Int64
+    var echo: Int64 = 0
     /// When it got that report, by its monotonic clock.
-    var echoReceivedAt: Int64
+    var echoReceivedAt: Int64 = 0
+}
 
-    package init(
-        sentAt: Int64, systemTime: Int64, clusterTime: Int64, round: Int64, echo: Int64 = 0, echoReceivedAt: Int64 = 0
-    ) {
-        self.sentAt = sentAt
-        self.systemTime = systemTime
-        self.clusterTime = clusterTime
-        self.round = round
-        self.echo = echo
-        self.echoReceivedAt = echoReceivedAt
-    }
-
+extension ClockReport {
     package var encoded: [UInt8] {
         var writer = MetaWriter()
         for field in [sentAt, systemTime, clusterTime, round, echo, echoReceivedAt] {

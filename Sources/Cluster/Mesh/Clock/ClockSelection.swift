@@ -10,13 +10,6 @@ package struct ClockSelection {
         var hasOthers: Bool
         /// Its own time is that of another cluster, and it may not know all cores yet.
         var isJoining: Bool
-
-        package init(name: NodeName, cores: Set<NodeName>, hasOthers: Bool, isJoining: Bool) {
-            self.name = name
-            self.cores = cores
-            self.hasOthers = hasOthers
-            self.isJoining = isJoining
-        }
     }
 
     /// Clocks that differ by no more agree.
@@ -31,8 +24,6 @@ package struct ClockSelection {
     package private(set) var round: Int64 = 0
     private var current: Int64 = 0
     private var followsSystem = true
-
-    package init() {}
 
     package mutating func update(system: Int64, peers: [PeerClock.Sample], in membership: Membership) {
         guard membership.hasOthers || membership.isJoining else {

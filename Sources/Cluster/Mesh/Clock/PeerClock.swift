@@ -19,13 +19,6 @@ package struct PeerClock {
         package var system: OffsetRange
         var cluster: OffsetRange
         var round: Int64
-
-        package init(name: NodeName, system: OffsetRange, cluster: OffsetRange, round: Int64) {
-            self.name = name
-            self.system = system
-            self.cluster = cluster
-            self.round = round
-        }
     }
 
     /// An older report says nothing about the present.
@@ -37,8 +30,6 @@ package struct PeerClock {
     private var last: (report: ClockReport, receivedAt: Int64)?
     /// The peer's monotonic clock minus this node's, as of the last report.
     private var distance: OffsetRange?
-
-    package init() {}
 
     var hasReport: Bool { last != nil }
 

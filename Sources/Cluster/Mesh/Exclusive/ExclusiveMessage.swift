@@ -8,12 +8,6 @@ package struct ExclusiveHold: Sendable, Equatable {
     package var client: ByteString
     /// Since when, as a ``HybridClock`` reads.
     package var time: UInt64
-
-    package init(filter: ByteString, client: ByteString, time: UInt64) {
-        self.filter = filter
-        self.client = client
-        self.time = time
-    }
 }
 
 /// What a batch on the lane `exclusives` begins with.

@@ -22,8 +22,6 @@ package struct HybridClock: Sendable {
 
     package private(set) var last: UInt64 = 0
 
-    package init() {}
-
     /// - Parameter wall: milliseconds since 1970.
     package static func reading(wall: Int64) -> UInt64 { UInt64(clamping: wall) << counterBits }
     /// Milliseconds since 1970.

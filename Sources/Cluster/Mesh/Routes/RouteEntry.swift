@@ -39,18 +39,12 @@ package struct RouteKey: Hashable, Sendable {
 /// What a node says of one of its entries.
 package struct RouteValue: Hashable, Sendable {
     /// Members of the shared group; 1 for a filter by itself.
-    package var members: UInt32
+    package var members: UInt32 = 1
     /// Those whose clients are there.
-    package var online: UInt32
+    package var online: UInt32 = 0
     /// How many of the `online` members, or of all if none is, get QoS 1 and 2 messages from the session log. For a filter
     /// by itself, 1 if all its subscribers do.
-    package var stored: UInt32
-
-    package init(members: UInt32 = 1, online: UInt32 = 0, stored: UInt32 = 0) {
-        self.members = members
-        self.online = online
-        self.stored = stored
-    }
+    package var stored: UInt32 = 0
 
     /// Whether a node that routes by the earlier value withholds messages from these subscribers.
     func needsMore(than earlier: RouteValue?) -> Bool {

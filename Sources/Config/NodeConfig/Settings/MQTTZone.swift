@@ -245,11 +245,6 @@ package struct MQTTZone: Sendable {
 package struct QueueLimits: Sendable {
     package var messages: Int
     package var bytes: Int
-
-    package init(messages: Int, bytes: Int) {
-        self.messages = messages
-        self.bytes = bytes
-    }
 }
 
 /// How a shared group chooses the member that gets a message.

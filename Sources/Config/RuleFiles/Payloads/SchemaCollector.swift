@@ -24,16 +24,11 @@ struct SchemaCollector {
             return nil
         }
         let ruleFile = entry.key.source.name
-        var collector = SchemaCollector(language, ruleFile)
+        var collector = SchemaCollector(language: language, ruleFile: ruleFile)
         let result = Result { () throws(TextFailure) in try collector.collect(entry) }
         guard !collector.contents.isEmpty || (try? result.get()) == nil else { return nil }
         let paths = collector.contents.keys.sorted().map { AttachedPath.resolved($0, beside: ruleFile) }
         return Attachment(kind: .schema, owner: entry, partPrefix: ruleFile + "#schema.", paths: paths) { result }
-    }
-
-    private init(_ language: SchemaFields.Language, _ ruleFile: String) {
-        self.language = language
-        self.ruleFile = ruleFile
     }
 
     private mutating func collect(_ entry: YAMLEntry) throws(TextFailure) -> [UInt8] {

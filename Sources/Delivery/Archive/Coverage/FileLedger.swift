@@ -56,8 +56,6 @@ package struct FileLedger: Sendable, Hashable, Codable {
     /// Files up to this number are not expected.
     private var floor = 0
 
-    package init() {}
-
     /// - Parameter files: the node's own, which need not be new.
     package mutating func add(_ files: [FileEntry]) {
         for entry in files.sorted(by: { $0.name.number < $1.name.number }) where entry.name.number > floor {

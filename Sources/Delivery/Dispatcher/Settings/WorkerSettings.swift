@@ -54,8 +54,6 @@ package struct RetrySettings: Sendable {
     package var respectsRetryAfter = true
     package var maxRetryAfter: Duration = .seconds(3600)
 
-    package init() {}
-
     /// - Returns: nanoseconds; nil if the receiver's wish is ignored.
     func honored(retryAfter: Duration) -> Int64? {
         respectsRetryAfter ? min(retryAfter, maxRetryAfter).nanoseconds : nil
@@ -80,8 +78,6 @@ package struct BreakerSettings: Sendable {
     package var failures = 10
     /// The longest delay. The first is that of the first retry, and each one doubles it.
     package var openFor: Duration = .seconds(30)
-
-    package init() {}
 }
 
 package struct BatchSettings: Sendable {
@@ -99,8 +95,6 @@ package struct BatchSettings: Sendable {
     package var format = Format.jsonArray
     /// Whether requests have the form of a batch, even with a single row.
     package var isJoined: Bool { maxMessages > 1 }
-
-    package init() {}
 }
 
 /// How a sink's rows are queued and retried, whatever its type.

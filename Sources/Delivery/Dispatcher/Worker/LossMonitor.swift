@@ -22,8 +22,6 @@ package struct LossMonitor {
     private var heldSince: Int64 = 0
     private var lastHeldAt: Int64 = 0
 
-    package init() {}
-
     package var problems: [QueueHealth.Problem] { [lossProblem, holdProblem].compactMap { $0 } }
     var isReportingLoss: Bool { lossProblem != nil }
 

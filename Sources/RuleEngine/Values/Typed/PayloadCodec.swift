@@ -46,11 +46,6 @@ package struct SlotPath: Sendable {
     /// Never empty.
     package let steps: [JSONPathStep]
     package let slot: Int
-
-    package init(steps: [JSONPathStep], slot: Int) {
-        self.steps = steps
-        self.slot = slot
-    }
 }
 
 /// Reads some paths of a payload in one pass. Confined to the thread that asked for it.

@@ -40,8 +40,6 @@ package struct ActionFacts: ControlMessage {
     package var deadLetters = 0
 
     static let maxLag = Duration.seconds(60)
-
-    package init() {}
 }
 
 extension Health {

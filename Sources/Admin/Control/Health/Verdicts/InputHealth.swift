@@ -27,8 +27,6 @@ package struct InputFacts: ControlMessage {
     package var skipped: Finding?
     /// Whether the rule has got all the values that it needs.
     package var hasUsableInput = false
-
-    package init() {}
 }
 
 /// Judges the ``InputFacts`` of all nodes.

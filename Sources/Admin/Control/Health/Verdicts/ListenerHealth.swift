@@ -28,8 +28,6 @@ package struct ListenerFacts: ControlMessage {
     package var certificate: Certificate?
     /// Seconds since 1970; nil without TLS.
     package var certificateExpiresAt: Int?
-
-    package init() {}
 }
 
 extension Health {

@@ -26,8 +26,6 @@ package struct OutcomeTracker: Sendable {
     /// Monotonic milliseconds.
     private var quietAt = 0
 
-    package init() {}
-
     /// Forgets what has happened, for an object that was edited and keeps its counters.
     package mutating func forget() { outcomes = Outcomes() }
 

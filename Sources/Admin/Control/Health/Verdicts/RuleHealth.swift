@@ -43,8 +43,6 @@ package struct RuleFacts: ControlMessage {
     /// Whether it has actions, and all are disabled.
     package var hasOnlyDisabledActions = false
     package var deadLetters = 0
-
-    package init() {}
 }
 
 extension Health {
