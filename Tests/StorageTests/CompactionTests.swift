@@ -66,7 +66,7 @@ import Testing
                 if index % 10 == 0 { try store.commit(batch) }
             }
             try store.commit(batch)
-            waitUntil { store.usage.segments <= 3 }
+            waitUntil { store.segmentCount <= 3 }
             #expect(try store.text(of: old) == ["old"])
             store.close()
         }
@@ -105,7 +105,7 @@ import Testing
                 batch.remove(position, from: queue)
             }
             try store.commit(batch)
-            waitUntil { store.usage.segments <= 8 }
+            waitUntil { store.segmentCount <= 8 }
             store.close()
         }
         unlink(directory.path + "/snapshot")
@@ -205,7 +205,7 @@ import Testing
             }
         }
         for thread in threads { thread.join() }
-        waitUntil { store.usage.segments <= 12 }
+        waitUntil { store.segmentCount <= 12 }
         store.close()
     }
 }

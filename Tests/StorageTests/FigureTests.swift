@@ -143,7 +143,7 @@ import Testing
         try store.log.waitForWriter()
         print(
             "append and acknowledge, batches of 32: \((Self.cpuSeconds() - cpu) * 1e6 / Double(count)) CPU-µs;",
-            "\(store.usage.segments) segments left")
+            "\(store.segmentCount) segments left")
         store.close()
     }
 }

@@ -1,3 +1,4 @@
+import Buffers
 import Glibc
 
 package typealias Nanoseconds = Int
@@ -9,9 +10,5 @@ package struct ClientClock {
     package var now: Nanoseconds { Self.read(CLOCK_MONOTONIC) + offset }
     package static var processCPUTime: Nanoseconds { read(CLOCK_PROCESS_CPUTIME_ID) }
 
-    private static func read(_ clock: clockid_t) -> Nanoseconds {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return time.tv_sec * 1_000_000_000 + time.tv_nsec
-    }
+    private static func read(_ clock: clockid_t) -> Nanoseconds { Int(clockNanoseconds(clock)) }
 }

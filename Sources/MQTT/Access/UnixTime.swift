@@ -1,7 +1,3 @@
-import Glibc
+import Buffers
 
-package func unixSeconds() -> Int64 {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return Int64(time.tv_sec)
-}
+package func unixSeconds() -> Int64 { WallClock.nanoseconds / 1_000_000_000 }

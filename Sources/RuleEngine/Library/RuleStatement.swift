@@ -1,5 +1,4 @@
 internal import Buffers
-internal import Glibc
 
 /// A statement of the rule language, for programs that use the engine alone: without broker, rule files and actions.
 ///
@@ -39,10 +38,8 @@ public struct RuleStatement: Sendable {
     public func rows(
         topic: String, payload: String, qos: Int = 0, columns: [String: String] = [:]
     ) throws(Problem) -> [String] {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
         let context = EvaluationContext(node: "")
-        context.nowNanoseconds = Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+        context.nowNanoseconds = WallClock.nanoseconds
         let event = DictionaryEvent(
             [
                 ("topic", .string(Array(topic.utf8))), ("payload", .string(Array(payload.utf8))),

@@ -110,8 +110,6 @@ package struct RepublishAction: Sendable {
     package let placeholders: [Template.Placeholder]
     /// Those of the arguments that have a default.
     package let optionalPlaceholders: [Template.Placeholder]
-    /// The topic when it is the same for all rows, for the check of loops.
-    package let constantTopic: [UInt8]?
 
     /// The properties that the action can set.
     private enum Property: String {
@@ -166,7 +164,6 @@ package struct RepublishAction: Sendable {
         from = arguments.from.map { compile($0) }
         placeholders = all
         optionalPlaceholders = optional
-        constantTopic = topic.constant
     }
 }
 

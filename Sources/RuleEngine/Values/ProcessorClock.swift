@@ -1,3 +1,4 @@
+internal import Buffers
 internal import Glibc
 
 /// The CPU time that bounds an evaluation. Tests use a manual clock, so that their results do not depend on the
@@ -15,12 +16,8 @@ package struct ProcessorClock: Sendable {
 
     /// Nanoseconds since an arbitrary start.
     mutating func read() -> Int {
-        if let step {
-            manualTime += step
-            return manualTime
-        }
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return time.tv_sec * 1_000_000_000 + time.tv_nsec
+        guard let step else { return Int(clockNanoseconds(CLOCK_THREAD_CPUTIME_ID)) }
+        manualTime += step
+        return manualTime
     }
 }

@@ -171,15 +171,8 @@ struct ArchiveTry {
 
     /// To standard output. A reader that went away ends the program, as with other filters.
     private func writeAll(_ bytes: UnsafeRawBufferPointer) {
-        var rest = bytes
-        while !rest.isEmpty {
-            let count = write(1, rest.baseAddress, rest.count)
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                Problems.print(line: "the rows cannot be written: \(String(cString: strerror(errno)))")
-                Glibc.exit(5)
-            }
-            rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-        }
+        guard !WholeFile.write(bytes, to: STDOUT_FILENO) else { return }
+        Problems.print(line: "the rows cannot be written: \(String(cString: strerror(errno)))")
+        Glibc.exit(5)
     }
 }

@@ -127,14 +127,9 @@ enum Input {
 
     /// Everything up to the end of standard input, which may also be a socket: `/dev/stdin` cannot open one.
     static func standardInput() throws(Failure) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 65536)
-        while case let count = read(STDIN_FILENO, &chunk, chunk.count), count != 0 {
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw Failure("standard input cannot be read: \(String(cString: strerror(errno)))") }
-            bytes += chunk[..<count]
+        do { return try FileReading.contents(of: STDIN_FILENO, limit: .max) } catch {
+            throw Failure("standard input cannot be read: \(error)")
         }
-        return bytes
     }
 
     static func file(_ path: String, failure: ControlError.Kind) throws(ControlError) -> [UInt8] {

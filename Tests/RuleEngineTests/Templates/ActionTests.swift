@@ -89,8 +89,6 @@ import Testing
     @Test func `what the check needs of an action is there`() {
         let action = RepublishAction(RepublishArguments(topic: "out/${a}"), ruleID: "r")
         #expect(action.placeholders.map(\.path) == [["a"], ["payload"]])
-        #expect(action.constantTopic == nil)
-        #expect(RepublishAction(RepublishArguments(topic: "out"), ruleID: "r").constantTopic == Array("out".utf8))
     }
 
     @Test func `our own policy tries again what may pass, and waits where credentials fail`() {

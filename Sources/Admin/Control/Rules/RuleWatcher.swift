@@ -81,11 +81,11 @@ package final class RuleWatcher: @unchecked Sendable {
         let paths = paths + existing
         for path in paths {
             let isFile = RuleFileFinder.isRuleFile(name(path)) || existing.contains(path)
-            let directory = isFile ? parent(path) : path
+            let directory = isFile ? parentFolder(of: path) : path
             // Other files beside a single one, such as a log, may be written all the time. Attributes: who may read a file.
             var watch = inotify_add_watch(notify, directory, isFile ? mask : mask | UInt32(IN_MODIFY | IN_ATTRIB))
             if isFile { _ = inotify_add_watch(notify, path, changes) }
-            if watch < 0 { watch = inotify_add_watch(notify, parent(directory), mask) }
+            if watch < 0 { watch = inotify_add_watch(notify, parentFolder(of: directory), mask) }
             if watch < 0, warns {
                 logger.warning("Cannot watch a rule directory.", metadata: ["path": "\(directory)"])
             }
@@ -94,7 +94,7 @@ package final class RuleWatcher: @unchecked Sendable {
         for link in RuleFileFinder.links(paths) where inotify_add_watch(notify, link, changes) < 0 {
             // A dangling link: its directory reports when that changes.
             let target = RuleFileFinder.target(ofLink: link)
-            let watch = target.map { inotify_add_watch(notify, parent($0), mask) } ?? -1
+            let watch = target.map { inotify_add_watch(notify, parentFolder(of: $0), mask) } ?? -1
             directories.insert(watch)
             guard watch < 0, warns else { continue }
             logger.warning("Cannot watch the target of a rule file's symbolic link.", metadata: ["path": "\(link)"])
@@ -111,7 +111,7 @@ package final class RuleWatcher: @unchecked Sendable {
         // Earlier watches stay in the kernel, and must not begin to count.
         events.names = events.names.filter { !directories.contains($0.key) }.mapValues { _ in [] }
         for entry in entries {
-            let watch = inotify_add_watch(notify, parent(entry), mask)
+            let watch = inotify_add_watch(notify, parentFolder(of: entry), mask)
             guard watch >= 0, !directories.contains(watch) else { continue }
             // The empty name is the directory itself.
             events.names[watch, default: []].formUnion(["", name(entry)])
@@ -121,16 +121,11 @@ package final class RuleWatcher: @unchecked Sendable {
     /// The path, or its first folder that does not exist.
     private func firstMissingLevel(of path: String) -> String {
         var path = path
-        while case let folder = parent(path), folder != path, access(folder, F_OK) != 0 { path = folder }
+        while case let folder = parentFolder(of: path), folder != path, access(folder, F_OK) != 0 { path = folder }
         return path
     }
 
     private func name(_ path: String) -> String { path.split(separator: "/").last.map(String.init) ?? path }
-
-    private func parent(_ path: String) -> String {
-        guard let slash = path.lastIndex(of: "/") else { return "." }
-        return slash == path.startIndex ? "/" : String(path[..<slash])
-    }
 
     private func run() {
         while !stopping.load(ordering: .acquiring) {

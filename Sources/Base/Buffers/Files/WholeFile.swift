@@ -92,9 +92,8 @@ package enum WholeFile {
 
     /// Removes what processes were writing when they ended.
     private static func clearLeftovers(of path: String) {
-        let parts = split(path)
-        let start = parts.name + mark
-        guard let folder = opendir(parts.folder) else { return }
+        let start = (path.lastIndex(of: "/").map { String(path[$0...].dropFirst()) } ?? path) + mark
+        guard let folder = opendir(parentFolder(of: path)) else { return }
         defer { closedir(folder) }
         while let entry = readdir(folder) {
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -106,12 +105,6 @@ package enum WholeFile {
             if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { unlinkat(dirfd(folder), name, 0) }
             close(descriptor)
         }
-    }
-
-    private static func split(_ path: String) -> (folder: String, name: String) {
-        guard let slash = path.lastIndex(of: "/") else { return (".", path) }
-        let folder = String(path[..<slash])
-        return (folder.isEmpty ? "/" : folder, String(path[path.index(after: slash)...]))
     }
 
     @discardableResult
@@ -139,7 +132,7 @@ package enum WholeFile {
 
     /// Makes a file's new name outlive a loss of power.
     package static func syncFolder(of path: String) throws(Failure) {
-        let folder = split(path).folder
+        let folder = parentFolder(of: path)
         let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw Failure(folder) }
         defer { close(descriptor) }

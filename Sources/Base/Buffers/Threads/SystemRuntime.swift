@@ -27,11 +27,7 @@ package final class SystemRuntime: Runtime {
     package init() {}
 
     package func read() -> ClockReading {
-        var wall = timespec()
-        clock_gettime(CLOCK_REALTIME, &wall)
-        return ClockReading(
-            uptimeNanoseconds: MonotonicClock.nanoseconds,
-            wallNanoseconds: Int64(wall.tv_sec) * 1_000_000_000 + Int64(wall.tv_nsec))
+        ClockReading(uptimeNanoseconds: MonotonicClock.nanoseconds, wallNanoseconds: WallClock.nanoseconds)
     }
 
     package var now: Int64 { MonotonicClock.milliseconds }

@@ -1,3 +1,4 @@
+import Buffers
 import Glibc
 
 /// Small files that are read and replaced as a whole.
@@ -11,14 +12,8 @@ extension FileOperations {
         let size = size(descriptor)
         try check(size, "fstat", path)
         var bytes = [UInt8](repeating: 0, count: size)
-        var done = 0
-        while done < size {
-            let count = bytes.withUnsafeMutableBytes { read(descriptor, into: .init(rebasing: $0[done...]), at: done) }
-            if count == -Int(EINTR) { continue }
-            try check(count, "read", path)
-            if count == 0 { break }
-            done += count
-        }
+        let done = bytes.withUnsafeMutableBytes { fill($0, from: descriptor, at: 0) }
+        try check(done, "read", path)
         bytes.removeLast(size - done)
         return bytes
     }
@@ -79,7 +74,7 @@ extension FileOperations {
 
     /// Makes the creation, renaming or removal of a path survive a loss of power.
     package func syncParent(of path: String) throws(StorageError) {
-        let parent = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+        let parent = parentFolder(of: path)
         try check(syncDirectory(parent), "fsync", parent)
     }
 

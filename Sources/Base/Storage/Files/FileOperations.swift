@@ -46,6 +46,20 @@ extension FileOperations {
     package var isStalled: Bool { false }
     package func waitWhileStalled() {}
 
+    /// Reads until the buffer is full or the file ends.
+    /// - Returns: the number of bytes, or a negative errno.
+    func fill(_ buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int) -> Int {
+        var done = 0
+        while done < buffer.count {
+            let count = read(descriptor, into: .init(rebasing: buffer[done...]), at: offset + done)
+            if count == -Int(EINTR) { continue }
+            if count < 0 { return count }
+            if count == 0 { break }
+            done += count
+        }
+        return done
+    }
+
     /// Writes all of the bytes.
     /// - Parameter path: for the error.
     package func write(

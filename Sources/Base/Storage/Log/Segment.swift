@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 import Synchronization
 
 /// One file of the log.
@@ -37,16 +36,7 @@ package final class Segment: @unchecked Sendable {
     /// Reads `buffer.count` bytes at `offset`.
     /// - Returns: how many there are; negative errno when the disk fails.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
-        var done = 0
-        while done < buffer.count {
-            let count = files.read(
-                descriptor, into: UnsafeMutableRawBufferPointer(rebasing: buffer[done...]), at: offset + done)
-            if count == -Int(EINTR) { continue }
-            if count < 0 { return count }
-            if count == 0 { break }
-            done += count
-        }
-        return done
+        files.fill(buffer, from: descriptor, at: offset)
     }
 }
 

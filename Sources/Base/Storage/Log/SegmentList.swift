@@ -1,6 +1,5 @@
 import Buffers
 import CCRC32C
-import Glibc
 import Synchronization
 
 /// Which segments there are, written into the file `lock`, so that the next start misses one that somebody has deleted. The segments
@@ -77,16 +76,8 @@ final class SegmentList: Sendable {
         buffer.append(littleEndian: UInt32(numbers.count))
         for number in numbers.sorted() { buffer.append(littleEndian: number) }
         buffer.append(littleEndian: sluice_crc32c(0, buffer.bytes.baseAddress, buffer.count))
-        var offset = 0
-        while !buffer.isEmpty {
-            let bytes = buffer.bytes
-            var vector = iovec(iov_base: UnsafeMutableRawPointer(mutating: bytes.baseAddress), iov_len: bytes.count)
-            let count = files.write(descriptor, &vector, count: 1, at: offset)
-            if count == -Int(EINTR) { continue }
-            guard count > 0 else { return files.truncate(descriptor, to: 0) >= 0 }
-            offset += count
-            buffer.consume(count)
-        }
-        return true
+        defer { withExtendedLifetime(buffer) {} }
+        return (try? files.write(buffer.bytes, to: descriptor, at: 0, path: "lock")) != nil
+            || files.truncate(descriptor, to: 0) >= 0
     }
 }

@@ -200,32 +200,14 @@ package final class DurableStore: @unchecked Sendable {
 
     /// Calls `body` with each message's position and note, in order, until it returns false. No disk access; `body` is
     /// called under the store's lock and must be brief.
-    package func forEachNote(in queue: StoredQueue, from position: UInt64 = 0, _ body: (UInt64, UInt32) -> Bool) {
-        lock.withLock { queue.entries.forEach(from: position) { body($0, $1.note) } }
+    package func forEachNote(in queue: StoredQueue, _ body: (UInt64, UInt32) -> Bool) {
+        lock.withLock { queue.entries.forEach(from: 0) { body($0, $1.note) } }
     }
 
     /// The memory that a queue's index takes. Visits all its pages.
     package func indexBytes(of queue: StoredQueue) -> Int { lock.withLock { queue.entries.heapBytes } }
 
-    /// What the files hold.
-    package struct Usage: Sendable, Equatable {
-        package var segments = 0
-        /// Bytes in full segments, and of these what is needed.
-        package var sealedBytes = 0
-        package var liveBytes = 0
-    }
-
-    package var usage: Usage {
-        lock.withLock {
-            var usage = Usage()
-            for case let segment? in index.segments {
-                usage.segments += 1
-                usage.sealedBytes += segment.sealedSize
-                usage.liveBytes += segment.live
-            }
-            return usage
-        }
-    }
+    package var segmentCount: Int { lock.withLock { index.segments.count { $0 != nil } } }
 
     func report(_ finding: Finding) { options.log.onEvent(.found(finding)) }
 }

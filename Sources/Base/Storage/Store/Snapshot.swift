@@ -115,15 +115,9 @@ struct SnapshotWriter {
     }
 
     private mutating func writeBuffer() throws(StorageError) {
-        while !buffer.isEmpty {
-            let bytes = buffer.bytes
-            var vector = iovec(iov_base: UnsafeMutableRawPointer(mutating: bytes.baseAddress), iov_len: bytes.count)
-            let count = files.write(descriptor, &vector, count: 1, at: offset)
-            if count == -Int(EINTR) { continue }
-            if count <= 0 { throw .failed(operation: "write", path: path, errno: count < 0 ? Int32(-count) : EIO) }
-            offset += count
-            buffer.consume(count)
-        }
+        try files.write(buffer.bytes, to: descriptor, at: offset, path: path)
+        offset += buffer.count
+        buffer.removeAll()
     }
 
     /// Makes it the snapshot.

@@ -1,3 +1,5 @@
+import Buffers
+
 /// A file on this node's disk. Its other forms and its markers are hidden files with the same stem.
 package struct ArchiveFile: Sendable {
     package enum Form: Int, Sendable {
@@ -48,7 +50,7 @@ package struct ArchiveFile: Sendable {
             try Folder.remove(file: "\(folder)/\(entry)")
         }
         try Folder.remove(file: path(as: .finished))
-        if Folder.removeIfEmpty(folder) { Folder.removeIfEmpty(Folder.parent(of: folder)) }
+        if Folder.removeIfEmpty(folder) { Folder.removeIfEmpty(parentFolder(of: folder)) }
     }
 
     /// The files of one archive, or of all archives in a folder, by date, node and number.

@@ -111,7 +111,7 @@ package enum SmallFile {
 
     /// After a crash it has the old content or the new one.
     package static func replace(_ path: String, with bytes: [UInt8]) throws(ArchiveError) {
-        try Folder.make(Folder.parent(of: path))
+        try Folder.make(parentFolder(of: path))
         try CrashPoint.check()
         do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path, mode: nil) } catch {
             throw ArchiveError("cannot write \(error)", code: error.code)

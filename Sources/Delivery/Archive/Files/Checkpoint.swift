@@ -58,7 +58,7 @@ struct Checkpoint {
 
     /// The bytes of an open file that a crash or a failed write would not take back; nil for all.
     static func committedSize(of file: ArchiveFile) -> Int? {
-        let directory = Folder.parent(of: Folder.parent(of: file.folder))
+        let directory = parentFolder(of: parentFolder(of: file.folder))
         // A folder that was copied without its checkpoint has no writer.
         guard let checkpoint = try? read(FileHandle(directory + "/.checkpoint")),
             checkpoint.fileNumber == file.name.number

@@ -108,13 +108,9 @@ package enum Folder {
     /// With its parents, durably.
     static func make(_ path: String) throws(ArchiveError) {
         guard access(path, F_OK) != 0 else { return }
-        try make(parent(of: path))
+        try make(parentFolder(of: path))
         guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw ArchiveError(failedTo: "create \(path)") }
-        try FileHandle(parent(of: path)).sync()
-    }
-
-    static func parent(of path: String) -> String {
-        path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+        try FileHandle(parentFolder(of: path)).sync()
     }
 
     /// A file that is missing counts as removed.

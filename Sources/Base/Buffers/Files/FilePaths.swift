@@ -6,3 +6,8 @@ package func realPath(_ path: String) -> String? {
     defer { free(real) }
     return String(cString: real)
 }
+
+/// Returns the path without its last component, or `.` for a bare name.
+package func parentFolder(of path: String) -> String {
+    path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+}
