@@ -3,6 +3,8 @@ import Buffers
 import MQTTCodec
 import Testing
 
+@testable import NodeConfig
+
 @Suite struct BoundsTests {
     @Test func `packets that end a connection may come byte by byte`() throws {
         try withBroker(shards: 1) { _, port in

@@ -279,7 +279,6 @@ package struct LoadedRules: Sendable {
     package var payloadErrors: [ConfigProblem] {
         let ids = broken.keys.filter(RuleIndex.isAboutPayloads(id:))
         // A declaration inherits the errors of its schema.
-        var seen: Set<String> = []
-        return ids.sorted().flatMap { broken[$0] ?? [] }.filter { seen.insert($0.headline).inserted }
+        return ids.sorted().flatMap { broken[$0] ?? [] }.uniqued { $0.headline }
     }
 }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// The compiled form of a rule for people: what it listens to, what it reads, and what happens in which order.
 package struct RulePlan: Sendable, Encodable {
     /// One thing that happens for an event.
@@ -107,10 +109,9 @@ extension Compiler {
                     && $0.span.upperBound >= one.span.upperBound
             }
         }
-        var seen: Set<String> = []
         plan.folded = outer.sorted { $0.span.lowerBound < $1.span.lowerBound }
             .map { RulePlan.Folded(text: text($0.span), value: $0.value) }
-            .filter { $0.text != $0.value && seen.insert($0.text).inserted }
+            .filter { $0.text != $0.value }.uniqued { $0.text }
         plan.steps = order
         plan.impureFunctions = impureFunctions.sorted()
         return plan

@@ -1,27 +1,10 @@
-/// How one HTTP request ended.
-package enum HTTPResult: Sendable, Equatable {
-    case status(Int)
-    case failure(TransportFailure)
-
-    package enum TransportFailure: Sendable, Equatable {
-        case connectionRefused
-        case timeout
-        /// The peer closed the connection, in order or not.
-        case closed
-        /// Names, routes, TLS, resets: with the library's word for it.
-        case other(String)
-    }
-}
-
-/// What a result means for the delivery.
+/// What a status means for the delivery.
 package enum HTTPOutcome: String, Sendable, Equatable {
     case success
     /// To be tried again.
     case recoverable
     /// Refused for good.
     case unrecoverable
-    /// Failed for good without an answer.
-    case otherError = "other_error"
     /// The credentials are not accepted: the delivery waits for better ones.
     case unauthorized
 }
@@ -58,18 +41,14 @@ package struct HTTPRetryPolicy: Sendable, Equatable {
 
     package init() {}
 
-    package func outcome(of result: HTTPResult) -> HTTPOutcome {
-        switch result {
-        case .failure: return retriesTransportFailures ? .recoverable : .otherError
-        case .status(let status):
-            if success.contains(status) { return .success }
-            if retried.contains(status) { return .recoverable }
-            guard status == 401 || status == 403 else { return .unrecoverable }
-            switch onUnauthorized {
-            case .pause: return .unauthorized
-            case .retry: return .recoverable
-            case .fail: return .unrecoverable
-            }
+    package func outcome(ofStatus status: Int) -> HTTPOutcome {
+        if success.contains(status) { return .success }
+        if retried.contains(status) { return .recoverable }
+        guard status == 401 || status == 403 else { return .unrecoverable }
+        switch onUnauthorized {
+        case .pause: return .unauthorized
+        case .retry: return .recoverable
+        case .fail: return .unrecoverable
         }
     }
 }

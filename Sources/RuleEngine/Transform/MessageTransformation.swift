@@ -1,3 +1,5 @@
+import Buffers
+
 /// Changes to the messages of some topics, before anybody gets them: an entry of EMQX's
 /// `message_transformation.transformations`. Immutable, and shared by all shards. [ADR-0072]
 package final class MessageTransformation: Sendable {
@@ -114,9 +116,8 @@ package final class MessageTransformation: Sendable {
         }
         self.steps = steps
         setsPayload = steps.contains { $0.field == .payload }
-        var seen: Set<String> = []
         let keys = zip(operations, steps).filter { $1.field == .payload || $1.field == .userProperty }.map(\.0.key)
-        contentKeys = (keys + (decoder.isSame(as: encoder) ? [] : ["payload"])).filter { seen.insert($0).inserted }
+        contentKeys = (keys + (decoder.isSame(as: encoder) ? [] : ["payload"])).uniqued()
             .joined(separator: ", ")
     }
 

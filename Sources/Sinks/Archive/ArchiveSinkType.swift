@@ -69,7 +69,6 @@ struct ArchiveSinkType: SinkType {
     var actionFields: FieldSet { Fields.all }
 
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }
-    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
 
     func connectorReference(in action: YAMLNode) -> ConnectorReference? {
         action[Fields.upload.name]?[S3Fields.connectorName.name].map {

@@ -185,6 +185,7 @@ extension SinkType {
         guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
         return ConnectorReference(type: name, node: node, isEssential: true)
     }
+    package func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
     package func problems(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
     package func fileProblems(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
     package func destination(_ action: SinkConfiguration) -> String { outputPath(action)?.writtenJSON ?? "" }

@@ -19,8 +19,6 @@ struct InfluxDBSinkType: SinkType {
         [action.values[Action.parameters].node(Action.writeSyntax), action.values.node(DeliveryFields.orderKey)]
     }
 
-    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
-
     func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
         guard let node = action.values[Action.parameters].node(Action.writeSyntax) else { return [] }
         func problem(_ mistake: WriteSyntax.Mistake, _ severity: ConfigProblem.Severity) -> ConfigProblem {

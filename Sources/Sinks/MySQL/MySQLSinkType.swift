@@ -18,8 +18,6 @@ struct MySQLSinkType: SinkType {
         [sqlNode(action), action.values.node(DeliveryFields.orderKey)]
     }
 
-    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
-
     func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
         SQLMistake.problems(in: sqlNode(action)) { () throws(SQLMistake) in
             let statement = try statement(action)

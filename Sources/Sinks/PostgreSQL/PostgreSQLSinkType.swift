@@ -18,8 +18,6 @@ struct PostgreSQLSinkType: SinkType {
         [action.values[Fields.parameters].node(Fields.sql), action.values.node(DeliveryFields.orderKey)]
     }
 
-    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
-
     func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
         SQLMistake.problems(in: action.values[Fields.parameters].node(Fields.sql)) { () throws(SQLMistake) in
             let statement = try SQLTemplate(sql(action), syntax: action.syntax)

@@ -37,7 +37,7 @@ final class ResponseJudge {
     ///   - mask: for what the reason quotes of the response.
     func verdict(_ response: HTTPResponse, attempt: Int, mask: SecretMask) -> Verdict {
         guard let status = response.status else { return verdict(withoutStatus: response) }
-        let outcome = policy.outcome(of: .status(status))
+        let outcome = policy.outcome(ofStatus: status)
         if outcome == .success {
             setupFaults.noteSuccess()
             guard successCondition != nil || retryCondition != nil else { return .delivered }
@@ -61,7 +61,7 @@ final class ResponseJudge {
         // The receiver may still be working on an earlier attempt with the same idempotency key.
         case .unrecoverable where status == 409 && attempt > 1:
             return .retryable(reason: reason, after: response.retryAfter)
-        case .unrecoverable, .otherError:
+        case .unrecoverable:
             let cause = sharesRoute ? RouteFaults.cause(of: response, status: status, mask: mask) : nil
             return cause.map { .paused(reason: $0, fault: .undecided) } ?? .permanent(reason: reason)
         case .success: preconditionFailure("A successful status has its verdict.")

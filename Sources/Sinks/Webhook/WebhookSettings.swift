@@ -110,8 +110,7 @@ package struct WebhookSettings: Sendable {
 
     /// The last header of each name.
     var uniqueHeaders: [(name: String, value: String)] {
-        var seen: Set<String> = []
-        return headers.reversed().filter { seen.insert($0.name.lowercased()).inserted }.reversed()
+        headers.reversed().uniqued { $0.name.lowercased() }.reversed()
     }
 
     var contentType: String { headers.last { $0.name.lowercased() == "content-type" }?.value ?? defaultContentType }

@@ -50,17 +50,17 @@ enum ActionVectors {
 
     static func result(_ bench: Workbench, _ vector: Value) -> String {
         let input = vector.at("http_result")
-        let result: HTTPResult
+        let outcome: String
         if input.at("status").isPresent {
-            result = .status(input.at("status").integer)
+            var policy = HTTPRetryPolicy()
+            // EMQX tries only 429 and 503 again. [EMQX rule-sql: http action]
+            policy.retried = HTTPStatusSet([429...429, 503...503])
+            policy.onUnauthorized = .fail
+            outcome = policy.outcome(ofStatus: input.at("status").integer).rawValue
         } else {
             let reason = input.at("error").isPresent ? input.at("error").string : input.at("shutdown").string
-            let kinds: [String: HTTPResult.TransportFailure] = [
-                "econnrefused": .connectionRefused, "timeout": .timeout, "closed": .closed, "normal": .closed,
-            ]
-            result = .failure(kinds[reason] ?? .other(reason))
+            outcome = ["econnrefused", "timeout", "closed", "normal"].contains(reason) ? "recoverable" : "other_error"
         }
-        let outcome = HTTPOutcome.emqx(result).rawValue
         return outcome == vector.at("expect").at("class").string ? "" : "gave \(outcome)"
     }
 }
@@ -140,18 +140,5 @@ extension ActionVectors {
         guard let body = request.body else { return expected.at("body").isPresent ? "no body" : "" }
         let matches = try body.withUnsafeBytes { try bench.matches($0, expected.at("body")) }
         return expected.at("body").isPresent && matches ? "" : "body"
-    }
-}
-
-extension HTTPOutcome {
-    /// What EMQX makes of it: of the statuses only 429 and 503 are tried again. [EMQX rule-sql: http action]
-    fileprivate static func emqx(_ result: HTTPResult) -> HTTPOutcome {
-        switch result {
-        case .status(200...299): .success
-        case .status(429), .status(503): .recoverable
-        case .status: .unrecoverable
-        case .failure(.connectionRefused), .failure(.timeout), .failure(.closed): .recoverable
-        case .failure(.other): .otherError
-        }
     }
 }

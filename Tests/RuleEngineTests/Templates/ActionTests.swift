@@ -99,16 +99,13 @@ import Testing
             (408, .recoverable), (425, .recoverable), (429, .recoverable), (500, .recoverable), (502, .recoverable),
             (503, .recoverable), (504, .recoverable),
         ]
-        for (status, outcome) in expected { #expect(policy.outcome(of: .status(status)) == outcome, "\(status)") }
-        #expect(policy.outcome(of: .failure(.other("tls_alert"))) == .recoverable)
-        policy.retriesTransportFailures = false
+        for (status, outcome) in expected { #expect(policy.outcome(ofStatus: status) == outcome, "\(status)") }
         policy.onUnauthorized = .fail
         policy.success = HTTPStatusSet([200...299, 404...404])
-        #expect(policy.outcome(of: .failure(.timeout)) == .otherError)
-        #expect(policy.outcome(of: .status(401)) == .unrecoverable)
-        #expect(policy.outcome(of: .status(404)) == .success)
+        #expect(policy.outcome(ofStatus: 401) == .unrecoverable)
+        #expect(policy.outcome(ofStatus: 404) == .success)
         policy.onUnauthorized = .retry
-        #expect(policy.outcome(of: .status(403)) == .recoverable)
+        #expect(policy.outcome(ofStatus: 403) == .recoverable)
     }
 
     @Test(

@@ -32,8 +32,7 @@ package struct DeadLetterQuery: ControlMessage {
 
     package init(
         id: String? = nil, sink: String? = nil, cause: String? = nil, exactCause: String? = nil, since: String? = nil,
-        until: String? = nil,
-        limit: Int? = nil, before: [String: UInt64]? = nil, dryRun: Bool? = nil
+        until: String? = nil, limit: Int? = nil, dryRun: Bool? = nil
     ) {
         self.id = id
         self.sink = sink
@@ -42,7 +41,6 @@ package struct DeadLetterQuery: ControlMessage {
         self.since = since
         self.until = until
         self.limit = limit
-        self.before = before
         self.dryRun = dryRun
     }
 

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 package import JSONTree
 import NodeConfig
@@ -46,9 +47,8 @@ package enum ZoneSettings {
         let active = plane.settings.active
         // The nodes' own files may differ.
         let others = try plane.gather(show, Empty(), as: caller).values
-        var seen: Set<String> = []
         let wanted = try ([values(of: active)] + others).flatMap { try differences(of: request, from: $0) }
-            .filter { seen.insert($0.key).inserted }
+            .uniqued { $0.key }
         guard !wanted.isEmpty else { return try values(of: active) }
         for (key, value) in wanted { try check(key, value, in: active) }
         let changes: [String: String?] = Dictionary(wanted.map { ($0.key, $0.value.text) }) { $1 }

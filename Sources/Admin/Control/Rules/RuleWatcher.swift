@@ -14,7 +14,7 @@ import Synchronization
 /// `@unchecked Sendable`: one thread starts and stops it; everything else belongs to the watcher's thread.
 package final class RuleWatcher: @unchecked Sendable {
     private let paths: [String]
-    private let debounceMilliseconds: Int32
+    private static let debounceMilliseconds: Int32 = 200
     private let onChange: @Sendable () -> Void
     private let logger: Logger
     private let stopEvent: Int32
@@ -30,11 +30,8 @@ package final class RuleWatcher: @unchecked Sendable {
     /// - Parameters:
     ///   - paths: rule files and directories, as configured.
     ///   - onChange: called on the watcher's thread.
-    package init?(
-        paths: [String], debounceMilliseconds: Int32 = 200, logger: Logger, onChange: @escaping @Sendable () -> Void
-    ) {
+    package init?(paths: [String], logger: Logger, onChange: @escaping @Sendable () -> Void) {
         self.paths = paths
-        self.debounceMilliseconds = debounceMilliseconds
         self.logger = logger
         self.onChange = onChange
         notify = inotify_init1(Int32(IN_CLOEXEC | IN_NONBLOCK))
@@ -142,7 +139,7 @@ package final class RuleWatcher: @unchecked Sendable {
     private func waitForEndOfBurst() {
         let begun = MonotonicClock.milliseconds
         while !stopping.load(ordering: .acquiring) {
-            let isQuiet = !wait(milliseconds: debounceMilliseconds)
+            let isQuiet = !wait(milliseconds: Self.debounceMilliseconds)
             if !isQuiet { _ = drain() }
             let longest = events.isWriting ? Self.longestWriting : Self.longestBurst
             guard !(isQuiet && !events.isWriting), MonotonicClock.milliseconds - begun < longest else { break }

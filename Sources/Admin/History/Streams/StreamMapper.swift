@@ -1,5 +1,6 @@
 import Archive
 import Broker
+import Buffers
 import Streams
 import Topics
 
@@ -94,10 +95,9 @@ struct StreamMapper {
         let gaps = (check.gaps + check.hints.filter { $0.cause == .notStarted }).filter {
             $0.cause != .selective && ($0.cause != .bucketNotSearched || !lacksBucket)
         }
-        var seen: Set<StreamGap> = []
         return gaps.map { gap in
             let isBeforeFirstFile = [.notStarted, .retention, .otherBucket, .bucketNotSearched].contains(gap.cause)
             return StreamGap(gap.cause.rawValue, since: isBeforeFirstFile ? 0 : gap.since ?? 1, until: gap.until)
-        }.filter { seen.insert($0).inserted }
+        }.uniqued()
     }
 }

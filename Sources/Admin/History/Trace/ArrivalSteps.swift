@@ -1,4 +1,5 @@
 import Archive
+import Buffers
 import Dispatcher
 
 /// The steps of the stage `received`: who sent a message, and whether it was delayed or refused. It does no I/O.
@@ -7,9 +8,8 @@ enum ArrivalSteps {
 
     /// - Parameter rules: the record of its rules, which has its origin.
     static func steps(_ rows: [ArchivedMessage], rules: ArchivedRecord?) -> [MessageTrace.Step] {
-        var seen: Set<[String]> = []
         // Two archives may have the same event.
-        let arrivals = rows.filter { $0.isArrival && seen.insert(["\($0.timestamp)", $0.node]).inserted }
+        let arrivals = rows.filter(\.isArrival).uniqued { ["\($0.timestamp)", $0.node] }
         guard let first = arrivals.first else {
             return rows.first(where: \.isDroppedUnpublished).map { [received($0, isDelayed: $0.isDroppedWhileDelayed)] }
                 ?? []

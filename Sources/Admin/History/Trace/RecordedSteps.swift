@@ -1,3 +1,4 @@
+import Buffers
 import Dispatcher
 import RowQueue
 
@@ -135,8 +136,7 @@ struct RecordedSteps {
     /// The records in which a rule's state has given rows to actions, without the state's own step, which is one of
     /// ``StateSteps``. A result that is acted on again after a crash repeats its steps.
     private static func stateRows(_ records: [ArchivedRecord]) -> [ArchivedRecord] {
-        var seen: Set<[ArchivedRecord.Step]> = []
-        return records.filter { $0.event == "state" && seen.insert($0.steps).inserted }.map { record in
+        records.filter { $0.event == "state" }.uniqued { $0.steps }.map { record in
             var record = record
             record.steps = Array(record.steps.dropFirst())
             return record
@@ -148,8 +148,7 @@ struct RecordedSteps {
     private static func steps(of records: [ArchivedRecord], versions: [String: String]) -> [(
         step: Step, isOfReplay: Bool
     )] {
-        var seen: Set<ArchivedRecord.Content> = []
-        let outcomes = records.filter { $0.event == "outcome" && seen.insert($0.content).inserted }
+        let outcomes = records.filter { $0.event == "outcome" }.uniqued { $0.content }
             // A replayed row may be delivered within the millisecond, before its replay is recorded.
             .sorted { ($0.timestamp, isFinal($0) ? 1 : 0) < ($1.timestamp, isFinal($1) ? 1 : 0) }
         return (records.filter { $0.event == "rules" }.prefix(1) + stateRows(records) + outcomes).flatMap { record in

@@ -1,3 +1,4 @@
+import Buffers
 import JSONTree
 import MQTTCodec
 
@@ -38,11 +39,9 @@ struct SubscriberSteps {
     // MARK: Recorded
 
     private var recorded: [Step] {
-        var seen: Set<[String]> = []
         // Two archives may have the same event. Whether the message is still queued is among the holders' steps.
-        return rows.messages.filter { !$0.isArrival && $0.event != "message.queued" }.map(step).filter {
-            seen.insert(["\($0.time ?? 0)", $0.node, $0.subject, $0.outcome]).inserted
-        }
+        rows.messages.filter { !$0.isArrival && $0.event != "message.queued" }.map(step)
+            .uniqued { ["\($0.time ?? 0)", $0.node, $0.subject, $0.outcome] }
     }
 
     private func step(_ row: ArchivedMessage) -> Step {

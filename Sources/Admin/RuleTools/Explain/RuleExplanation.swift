@@ -147,10 +147,9 @@ package struct RuleExplanation: Sendable, Encodable {
     /// Nil without placeholders.
     private static func template(_ name: String, _ text: String, _ syntax: TemplateSyntax) -> Template? {
         let bytes = Array(text.utf8)
-        var seen: Set<String> = []
         let placeholders = syntax.compile(text).placeholders
             .sorted { $0.span.lowerBound < $1.span.lowerBound }
-            .map { String(decoding: bytes[$0.span], as: UTF8.self) }.filter { seen.insert($0).inserted }
+            .map { String(decoding: bytes[$0.span], as: UTF8.self) }.uniqued()
         return placeholders.isEmpty ? nil : Template(name: name, text: text, placeholders: placeholders)
     }
 }

@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 import RuleEngine
 package import RuleFiles
@@ -64,8 +65,7 @@ package struct RuleUpgrade {
         }
         before = Side(sources: sources, loaded: loaded)
         after = Side(sources: rewritten, loaded: RuleFileLoader.load(rewritten, options))
-        var seen: Set<Remark> = []
-        remarks = (found + endangeredBacklogs).filter { seen.insert($0).inserted }
+        remarks = (found + endangeredBacklogs).uniqued()
     }
 
     /// The files that change.

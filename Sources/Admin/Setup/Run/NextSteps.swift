@@ -1,3 +1,4 @@
+import Buffers
 import Glibc
 import TLS
 
@@ -261,8 +262,7 @@ struct NextSteps {
 
     /// One nginx machine may have been given by several addresses. Installing twice does no harm.
     private var installNginx: [String] {
-        var seen: Set<String> = []
-        return plan.nginx.flatMap { install("nginx", on: $0) }.filter { seen.insert($0).inserted }
+        plan.nginx.flatMap { install("nginx", on: $0) }.uniqued()
     }
 
     private var nginxInPlace: String { "nginx -p \((folder.absolutePath + "/nginx").shellWord) -c nginx.conf" }

@@ -1,3 +1,5 @@
+import Buffers
+
 /// What a run has written, and what to do next. It holds no secret.
 package struct SetupReport: Encodable {
     struct Step: Encodable {
@@ -50,9 +52,8 @@ package struct SetupReport: Encodable {
 extension SetupPlan {
     var summary: String {
         guard isCluster else { return "a single node" }
-        func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
         let replicants = nodes.count - cores.count
-        return count(cores.count, "core node") + (replicants > 0 ? " and \(count(replicants, "replicant"))" : "")
+        return cores.count.counting("core node") + (replicants > 0 ? " and \(replicants.counting("replicant"))" : "")
             + (hasNginx ? " behind nginx" : "")
     }
 

@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 import Glibc
 import Topics
@@ -107,8 +108,7 @@ extension FieldType where Value == [TopicFilterNode] {
             (1...TopicClaims.maxFilters).contains($0.count)
         }
         return FieldType("a topic filter, or a list of them", show: list.show) { node, context in
-            var seen: Set<ByteString> = []
-            return list.read(node, &context)?.filter { seen.insert(ByteString($0.text)).inserted }
+            list.read(node, &context)?.uniqued { ByteString($0.text) }
         }.shaped(list.shape)
     }
 }

@@ -16,8 +16,7 @@ extension RuleTestReport {
 
     /// Of the results and of the coverage, in order, each once.
     private var rules: [String] {
-        var seen: Set<String> = []
-        return (results.map(\.rule) + (coverage ?? []).map(\.rule)).filter { seen.insert($0).inserted }
+        (results.map(\.rule) + (coverage ?? []).map(\.rule)).uniqued()
     }
 
     private var problemSuite: String {
