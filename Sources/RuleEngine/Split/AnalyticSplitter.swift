@@ -32,7 +32,8 @@ struct AnalyticSplitter {
         let fields = SortedFields(statement.fields, by: .analytic, columns: columns)
         try SplitRefusal.raise(fields.laterAliases + fields.sharedRoots)
         var splitter = AnalyticSplitter(
-            fields: fields, partitions: partitions, defaultKeys: defaultKeys.filter { fields.statefulPart(of: $0) == nil })
+            fields: fields, partitions: partitions,
+            defaultKeys: defaultKeys.filter { fields.statefulPart(of: $0) == nil })
         for field in (statement.loop?.fields ?? []) + fields.stateless { splitter.hasher.define(field) }
         splitter.cellHasher = splitter.hasher
         var input = InputStatement(

@@ -3,13 +3,12 @@ package import ConfigSchema
 /// How passwords are hashed. [EMQX password_hash_algorithm]
 package struct PasswordHashSettings: Sendable {
     package enum Name: String, Sendable, CaseIterable { case plain, md5, sha, sha256, sha512, bcrypt, pbkdf2, scrypt }
-    package enum SaltPosition: String, Sendable, CaseIterable { case prefix, suffix, disable }
     package enum MACFunction: String, Sendable, CaseIterable { case sha, sha256, sha512 }
 
     package var name: Name
     /// Whether the configuration names the algorithm.
     private var isNamed: Bool
-    package var saltPosition: SaltPosition
+    package var saltPosition: PasswordHash.SaltPosition
     package var function: MACFunction
     package var iterations: Int
     package var length: Int?
@@ -25,7 +24,7 @@ package struct PasswordHashSettings: Sendable {
         isNamed = keys.isSet(name.name)
         saltPosition = keys.declare(
             Field(
-                "salt_position", FieldType<SaltPosition>.choice, default: .prefix,
+                "salt_position", FieldType<PasswordHash.SaltPosition>.choice, default: .prefix,
                 doc: "The position of the salt, for plain digests."
             ).only(when: name, is: "plain", "md5", "sha", "sha256", "sha512"))
         function = keys.declare(
@@ -78,7 +77,7 @@ package struct PasswordHashSettings: Sendable {
 
 extension PasswordAlgorithm {
     package init(_ settings: PasswordHashSettings) {
-        let position = PasswordHash.SaltPosition(rawValue: settings.saltPosition.rawValue) ?? .prefix
+        let position = settings.saltPosition
         let function = PasswordHash.Digest(rawValue: settings.function.rawValue) ?? .sha256
         switch settings.name {
         case .plain: self = .plain
