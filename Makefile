@@ -33,7 +33,7 @@ SWIFT_BUILD := env $(UNSET) $(MALLOC) $(EMBEDDED) $(SWIFT) build
 RELEASE_BUILD := $(SWIFT_BUILD) -c release -debug-info-format $(DEBUG_INFO)
 # A clone without edits compiles whole modules, which takes less time but is not incremental. From the first edit on, the quick
 # build is incremental and has no flags here, so that plain `swift build` shares it.
-WHOLE_BUILD := TEST_INDEX="$$($(SWIFT) build --show-bin-path)/index/store" $(SWIFT_BUILD) --disable-index-store \
+WHOLE_BUILD := SLUICE_TEST_INDEX="$$($(SWIFT) build --show-bin-path)/index/store" $(SWIFT_BUILD) --disable-index-store \
     -debug-info-format $(DEBUG_INFO) $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo \
     -disable-batch-mode -num-threads 2 -Xfrontend -disable-llvm-verify -Xfrontend -sil-verify-none)
 INCREMENTAL_RECORDS = $(wildcard .build/debug/Assertions.build/*.swiftdeps)

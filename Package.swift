@@ -64,7 +64,8 @@ func helper(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
 }
 
 // SwiftPM looks for tests in the index, so a build without an index names the place for theirs.
-let testIndex = Context.environment["TEST_INDEX"].map { [SwiftSetting.unsafeFlags(["-index-store-path", $0])] } ?? []
+let testIndex =
+    Context.environment["SLUICE_TEST_INDEX"].map { [SwiftSetting.unsafeFlags(["-index-store-path", $0])] } ?? []
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings + testIndex)

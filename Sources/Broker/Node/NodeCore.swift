@@ -58,7 +58,7 @@ final class NodeCore: @unchecked Sendable {
             mesh: mesh, services: services, node: persistence,
             highWaterMark: highWaterMark ?? type(of: mesh).highWaterMark, comparisonInterval: comparisonInterval)
         self.links = links
-        (persistence.mesh, persistence.retainedSync) = (mesh, links.retainedSync)
+        (persistence.links, persistence.retainedSync) = (links, links.retainedSync)
         services.conditions.set([.starting: true])
         services.router.links = links.routes
         services.router.exclusive.links = links.exclusives

@@ -1,7 +1,6 @@
 import Access
 import Buffers
 import Logging
-import Mesh
 import Replication
 import RowQueue
 import Sessions
@@ -10,7 +9,7 @@ import Synchronization
 
 /// What a node stores: its own WAL, and its part in the session log, whose events it passes to the shards.
 ///
-/// `@unchecked Sendable`: `service`, `store`, `unrouted`, `journaled`, `mesh`, `retainedSync` and the shards are set before the threads start;
+/// `@unchecked Sendable`: `service`, `store`, `unrouted`, `journaled`, `links`, `retainedSync` and the shards are set before the threads start;
 /// `inbox` belongs to whoever holds the log client's lock; the rest is thread-safe.
 final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// Nil for a node that stores nothing.
@@ -22,7 +21,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private(set) var shards: [PersistentShard] = []
     let presence = PresenceBacklog()
     /// These two are nil for a node without a mesh.
-    weak var mesh: (any MeshLinks)?
+    weak var links: NodeLinks?
     var retainedSync: RetainedSync?
     /// A retained message of another node could not be stored here.
     let missesRetained = Atomic<Bool>(false)

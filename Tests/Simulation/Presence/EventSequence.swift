@@ -17,8 +17,9 @@ struct EventSequence {
     let receiver: String
     /// Its events come from several nodes, so the end of a connection may be overtaken.
     private let hasManySenders: Bool
-    /// The device was there when the first node was alone, so a later member may repeat the start of its connection.
-    private let mayRepeatStarts: Bool
+    /// The device was there when the first node was alone, so a new member may repeat the start of its connection until
+    /// the cluster has settled.
+    private var mayRepeatStarts: Bool
     private var events: [ConnectionEvent] = []
     private var connections: [Int: Connection] = [:]
     /// The number of the connection that the events show as open.
@@ -93,7 +94,8 @@ struct EventSequence {
     }
 
     /// For a receiver that loses no event, once all have arrived.
-    func check() {
+    mutating func check() {
+        mayRepeatStarts = false
         if !isTrue { report(.presenceWrong, "a false last event") }
         if let number = connectionWithoutEnd { report(.presenceEndMissing, "no end of connection \(number)") }
         // A connection that outlasts its `node_down` starts again.

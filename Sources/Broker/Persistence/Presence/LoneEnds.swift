@@ -1,22 +1,22 @@
 import Buffers
-import DequeModule
 import Mesh
 import RowQueue
 
 /// A shard remembers the clients whose connections ended while its node was alone. Another node may have a connection of
-/// such a client, whose start a receiver has heard before that end. So the shard names these clients to each node that it
-/// gets to know, and that node raises their starts again. Only its shard uses it. [ADR-0067]
+/// such a client, whose start a receiver has heard before that end. So the shard names these clients to the other
+/// members of its next cluster, which raise their starts again. Only its shard uses it. [ADR-0067]
 ///
 ///     `StateBatch.loneEnds` (1) · the hash of each client id (8)
 struct LoneEnds {
-    /// Beyond this many ends, the oldest are forgotten.
+    /// The shard remembers at least this many clients, and at most twice as many.
     private static let limit = 16384
     /// The session log gets this many milliseconds to commit the last rows that the node has moved to it.
     private static let commitTime: Int64 = 1000
 
-    private var hashes: Deque<UInt64> = []
-    /// The nodes in these slots have been told.
-    private var told: UInt64 = 0
+    private var recent: Set<UInt64> = []
+    private var older: Set<UInt64> = []
+    /// The node in each slot has been sent this batch. A link that is replaced may not have delivered it.
+    private var posted: [Int: (association: UInt64, number: UInt64)] = [:]
     /// From this monotonic time on, in milliseconds, a start that another node raises follows all rows of the ends.
     private var dueAt: Int64?
 
@@ -32,22 +32,28 @@ struct LoneEnds {
     }
 
     mutating func add(_ clientID: String) {
-        if hashes.count == Self.limit { hashes.removeFirst() }
-        hashes.append(Self.hash(of: clientID))
-        (told, dueAt) = (0, nil)
+        if recent.count == Self.limit { older = exchange(&recent, with: []) }
+        recent.insert(Self.hash(of: clientID))
+        (posted, dueAt) = ([:], nil)
     }
 
-    /// Call it twice a second.
-    /// - Parameter areRowsShared: the node has peers, and has moved its own rows to the session log.
-    mutating func announce(over mesh: any MeshLinks, memberCount: Int, areRowsShared: Bool, now: Int64) {
-        guard !hashes.isEmpty else { return }
+    /// Call it twice a second. The clients are forgotten when all members have acknowledged them.
+    /// - Parameter areRowsShared: is true if the node has peers, and has moved its own rows to the session log.
+    mutating func announce(over links: NodeLinks, memberCount: Int, areRowsShared: Bool, now: Int64) {
+        guard !recent.isEmpty else { return }
         dueAt = areRowsShared ? dueAt ?? now + Self.commitTime : nil
         guard let dueAt, now >= dueAt else { return }
-        for peer in mesh.peers where told & 1 << UInt64(peer.slot) == 0 {
+        var told = 0
+        for peer in links.mesh.peers {
+            if let last = posted[peer.slot], last.association == peer.association {
+                if links.acknowledgedState.withLock({ $0[peer.slot] ?? 0 }) >= last.number { told += 1 }
+                continue
+            }
             let batch = StateBatch.loneEnds.signal
-            for hash in hashes { batch.append(littleEndian: hash) }
-            if mesh.post(batch, to: peer.slot, lane: .state) != 0 { told |= 1 << UInt64(peer.slot) }
+            for hash in older.union(recent).sorted() { batch.append(littleEndian: hash) }
+            let number = links.mesh.post(batch, to: peer.slot, lane: .state, association: peer.association)
+            if number != 0 { posted[peer.slot] = (peer.association, number) }
         }
-        if told.nonzeroBitCount >= memberCount - 1 { self = LoneEnds() }
+        if told >= memberCount - 1 { self = LoneEnds() }
     }
 }

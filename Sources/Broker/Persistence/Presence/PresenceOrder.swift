@@ -41,8 +41,8 @@ final class PresenceOrder: PresenceOrdering {
     /// These sessions have outlasted a join, and wait for the cluster's rules.
     private var joined: (sessions: [Session], installCount: Int, until: Int64)?
     private var loneEnds = LoneEnds()
-    /// Other nodes have reported the clients with these hashes as gone, and their starts have not been repeated yet.
-    private var reportedGone: Set<UInt64> = []
+    /// Other nodes have reported these sessions' clients as gone, and their starts have not been repeated yet.
+    private var reportedGone: [Session] = []
 
     init(_ logs: ShardLogs, rules: RuleStage, scheduler: TaskScheduler) {
         (self.logs, self.rules, self.scheduler) = (logs, rules, scheduler)
@@ -69,7 +69,7 @@ final class PresenceOrder: PresenceOrdering {
     private func mayRaise(for session: Session) -> Bool { canRaise && (session.registration != nil || isAlone) }
 
     func removeAll() {
-        (endings, joined) = ([:], nil)
+        (endings, joined, reportedGone) = ([:], nil, [])
         unconfirmed.removeAll()
     }
 
@@ -137,7 +137,7 @@ final class PresenceOrder: PresenceOrdering {
     }
 
     /// Adds the events' rows to the tick's writes, ahead of the next change of the session's record.
-    /// - Parameter session: has the last event's connection, if that event is a start.
+    /// If the last event is a start, `session` has its connection.
     private func raise(_ events: [PresenceEvent], epoch: UInt64?, of session: Session? = nil) {
         guard isAlone else {
             return rules.withRequiredEpoch(epoch ?? 0) { for event in events { reporter.raise(event, epoch: epoch) } }
@@ -202,15 +202,21 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Raises the starts of those clients again that are connected to this shard. A start that is still to be raised suffices.
     func repeatStarts(of hashes: Set<UInt64>) {
-        reportedGone.formUnion(hashes)
+        reportedGone += table.settled.filter { hashes.contains(LoneEnds.hash(of: $0.clientID)) }
+        repeatNextStarts()
+    }
+
+    private func repeatNextStarts() {
         guard canRaise, !reportedGone.isEmpty else { return }
-        let gone = exchange(&reportedGone, with: [])
-        for session in table.settled where gone.contains(LoneEnds.hash(of: session.clientID)) {
-            guard let connection = session.connection as? Connection, mayRaise(for: session), !hasWaitingEvents(session)
+        for _ in 0..<Self.stepSize {
+            guard let session = reportedGone.popLast() else { break }
+            guard table.isSettled(session), let connection = session.connection as? Connection,
+                mayRaise(for: session), !hasWaitingEvents(session)
             else { continue }
             reporter.connected(connection, session)
         }
         rules.handOver()
+        if !reportedGone.isEmpty { scheduler.postpone { [unowned self] in repeatNextStarts() } }
     }
 
     /// The log knows of a later connection, whose start has been raised.
@@ -235,12 +241,12 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
-        if let mesh = logs.node.mesh {
+        if let links = logs.node.links {
             loneEnds.announce(
-                over: mesh, memberCount: logs.writer.client.memberCount, areRowsShared: !isAlone && canRaise,
+                over: links, memberCount: logs.writer.client.memberCount, areRowsShared: !isAlone && canRaise,
                 now: logs.context.now)
         }
-        repeatStarts(of: [])
+        repeatNextStarts()
         guard canRaise, !backlog.isEmpty || !endings.isEmpty else { return }
         for epoch in endings.keys.sorted() { finishEnding(epoch) }
         rules.handOver()
