@@ -57,7 +57,7 @@ def load_faults() -> list[Fault]:
 
 
 def load_known_failures() -> list[tuple[int, str]]:
-    """The seed and the check of each line."""
+    """Returns the seed and the check of each line."""
     text = (ROOT / "Tests/Simulation/known-failures.txt").read_text(encoding="utf-8-sig")
     return [(int(seed), check) for seed, check in re.findall(r"^[ \t]*(\d+)[ \t]+(\S+)", text, re.MULTILINE)]
 

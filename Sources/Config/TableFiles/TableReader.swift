@@ -49,7 +49,7 @@ package struct TableReader {
 
     // MARK: CSV
 
-    /// - Parameter asStored: accepts the files that only releases up to 0.5.0 could store.
+    /// With `asStored`, it also accepts the files that only releases up to 0.5.0 could store.
     package func read(csv bytes: [UInt8], at path: String, asStored: Bool) throws(Refusal) -> LookupTable {
         let encoding = values[TableFields.encoding]
         let text: TextFile
