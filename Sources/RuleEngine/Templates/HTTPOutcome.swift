@@ -1,4 +1,4 @@
-/// What a status means for the delivery.
+/// This type says what a status means for the delivery.
 package enum HTTPOutcome: String, Sendable, Equatable {
     case success
     /// To be tried again.

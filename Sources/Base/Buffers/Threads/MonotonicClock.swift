@@ -13,7 +13,7 @@ package enum MonotonicClock {
     package static var milliseconds: Int64 { nanoseconds / 1_000_000 }
 }
 
-/// The time of day since 1970, which may be set.
+/// This is the time of day since 1970, which may be set.
 package enum WallClock {
     package static var nanoseconds: Int64 { clockNanoseconds(CLOCK_REALTIME) }
     package static var microseconds: Int64 { nanoseconds / 1000 }
