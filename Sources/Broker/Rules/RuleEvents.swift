@@ -54,6 +54,9 @@ final class RuleEvents {
     /// Whether the rows of a connection's event would overtake local rows, which are on their way into the shared log.
     var isMovingPresenceRows: Bool { presenceSets.contains(where: \.isMovingRows) }
 
+    /// It is true while the node's own buffers may have undelivered events of connections.
+    var hasMovablePresenceRows: Bool { presenceSets.contains(where: \.hasMovableRows) }
+
     /// Runs the rules that listen to an event of a client or of the node; its columns are made only for them.
     func run(_ kind: EventName, clientID: String, _ columns: () -> [(name: String, value: StoredValue)]) {
         guard let set = sets[kind] else { return }

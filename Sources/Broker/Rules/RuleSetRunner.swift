@@ -63,6 +63,7 @@ final class RuleSetRunner {
 
     var refusingSink: SinkHandle? { strictSinks.first(where: \.refusesRows) }
     var isMovingRows: Bool { congestibleSinks.contains(where: \.isMovingRows) }
+    var hasMovableRows: Bool { congestibleSinks.contains(where: \.hasMovableRows) }
 
     @inline(__always)
     func isCongested(at tick: Int) -> Bool {

@@ -41,6 +41,8 @@ final class PresenceOrder: PresenceOrdering {
     /// These sessions have outlasted a join, and wait for the cluster's rules.
     private var joined: (sessions: [Session], installCount: Int, until: Int64)?
     private var loneEnds = LoneEnds()
+    /// The node's own buffers had undelivered events at its last timer tick without peers.
+    private var hadOwnRows = false
     /// Other nodes have reported these sessions' clients as gone, and their starts have not been repeated yet.
     private var reportedGone: [Session] = []
 
@@ -184,6 +186,17 @@ final class PresenceOrder: PresenceOrdering {
         reporter.connected(connection, session, isRepeated: hasHeir)
     }
 
+    /// A join closes the connections of persistent sessions, and the cluster raises their ends. Their starts may still be in
+    /// the node's own buffer and follow those ends, so the node then raises the ends again, behind its rows.
+    func repeatEnds(of sessions: [Session]) {
+        guard hadOwnRows || rules.events.hasMovablePresenceRows else { return }
+        for session in sessions where !hasWaitingEvents(session) {
+            guard let connection = session.connection?.summary else { continue }
+            let end = PresenceEvent(.lost(at: logs.context.wall), of: connection, in: session)
+            backlog.append(end, epoch: nil, owner: session.owner, shard: logs.context.index)
+        }
+    }
+
     /// The cluster's rules can arrive after its log. The sessions' starts are then raised once more, for those rules.
     func awaitRules(for sessions: [Session]) {
         joined = (sessions, rules.installCount, logs.context.now + Self.rulesTime)
@@ -241,6 +254,7 @@ final class PresenceOrder: PresenceOrdering {
 
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
+        if isAlone, logs.state.isServed { hadOwnRows = rules.events.hasMovablePresenceRows }
         if let links = logs.node.links {
             loneEnds.announce(
                 over: links, memberCount: logs.writer.client.memberCount, areRowsShared: !isAlone && canRaise,

@@ -82,8 +82,11 @@ package enum TextDecoding {
         guard declared == .utf8 else { return try converted(file, from: declared) }
         let (text, isComplete) = fromUTF8(file)
         guard isComplete else {
-            var failure = Failure(after: text[...], "is not UTF-8 text", next: saveAsUTF8)
-            failure.mayNeedEncoding = true
+            // A declared encoding would garble the earlier lines.
+            let isMixed = text[..<(text.lastIndex(of: 0x0A) ?? 0)].contains { $0 >= 0xE0 }
+            let next = isMixed ? "earlier lines are, so write this one again in UTF-8" : saveAsUTF8
+            var failure = Failure(after: text[...], "is not UTF-8 text", next: next)
+            failure.mayNeedEncoding = !isMixed
             throw failure
         }
         return text

@@ -105,6 +105,9 @@ package final class SinkHandle: Sendable {
     /// Whether the node's own rows have yet to move into the shared log.
     package var isMovingRows: Bool { mayReplicate && queue.hasRowsToMove }
 
+    /// It is true while the node's own buffer has rows that would move into a cluster's shared log.
+    package var hasMovableRows: Bool { mayReplicate && queue.ownRows > 0 }
+
     /// In bytes. A replay leaves half of the buffer to live traffic.
     package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }
 
