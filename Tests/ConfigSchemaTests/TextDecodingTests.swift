@@ -47,4 +47,12 @@ struct TextDecodingTests {
         }
         #expect("\(failure.position) \(failure.cause)".hasPrefix(expected))
     }
+
+    @Test(arguments: [("id\n", true), ("id\n北京\n", false)])
+    func `an encoding is suggested unless earlier lines are UTF-8`(start: String, isSuggested: Bool) throws {
+        let failure = try #require(throws: TextDecoding.Failure.self) {
+            try TextDecoding.utf8(Array(start.utf8) + [0xB1, 0xB1])
+        }
+        #expect(failure.mayNeedEncoding == isSuggested)
+    }
 }
