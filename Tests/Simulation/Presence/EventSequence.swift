@@ -8,8 +8,6 @@ struct EventSequence {
         var heardAt: Int64 = 0
         /// A lone node has lost power before it had synced that event.
         var isForgotten = false
-        /// Its start has come once more without an end in between.
-        var isRepeated = false
     }
 
     let device: TrackedDevice
@@ -17,16 +15,15 @@ struct EventSequence {
     let receiver: String
     /// Its events come from several nodes, so the end of a connection may be overtaken.
     private let hasManySenders: Bool
-    /// The device was there when the first node was alone, so a new member may repeat the start of its connection until
-    /// the cluster has settled.
-    private var mayRepeatStarts: Bool
+    /// The cluster has had a single node since it last settled. Each of that node's shards that has reported the device as
+    /// gone makes the next members repeat its start.
+    var followsLoneNode = false
     private var events: [ConnectionEvent] = []
     private var connections: [Int: Connection] = [:]
     /// The number of the connection that the events show as open.
     private var open: Int?
 
-    init(of device: TrackedDevice, at receiver: String, hasManySenders: Bool = false, mayRepeatStarts: Bool = false) {
-        self.mayRepeatStarts = mayRepeatStarts
+    init(of device: TrackedDevice, at receiver: String, hasManySenders: Bool = false) {
         self.hasManySenders = hasManySenders
         self.device = device
         self.receiver = receiver
@@ -49,10 +46,8 @@ struct EventSequence {
         connection.heardAt = world.now
         if event.reason != nil {
             connection.ends += 1
-        } else if !mayRepeatStarts || connection.starts <= connection.ends || connection.isRepeated {
+        } else if connection.starts <= connection.ends || !followsLoneNode {
             connection.starts += 1
-        } else {
-            connection.isRepeated = true
         }
         connections[number] = connection
         if event.connectedAt == nil || event.connectedAt != connection.connectedAt {
@@ -95,7 +90,7 @@ struct EventSequence {
 
     /// For a receiver that loses no event, once all have arrived.
     mutating func check() {
-        mayRepeatStarts = false
+        followsLoneNode = false
         if !isTrue { report(.presenceWrong, "a false last event") }
         if let number = connectionWithoutEnd { report(.presenceEndMissing, "no end of connection \(number)") }
         // A connection that outlasts its `node_down` starts again.

@@ -23,14 +23,16 @@ final class PresenceAudit {
 
     func start() {
         subscribers = [true, false].map { SystemSubscriber("system-\($0 ? 1 : 2)", hasKeepAlive: $0, in: world) }
+        world.every(100) { [unowned self] in
+            guard world.nodes.count(where: \.isMember) <= 1 else { return }
+            for index in sequences.indices { sequences[index].followsLoneNode = true }
+        }
     }
 
     /// For each episode.
     func addDevices() {
-        let areFirst = sequences.isEmpty
         for _ in 0..<3 {
-            let device = TrackedDevice(number: sequences.count, in: world)
-            sequences.append(EventSequence(of: device, at: "the webhook", mayRepeatStarts: areFirst))
+            sequences.append(EventSequence(of: TrackedDevice(number: sequences.count, in: world), at: "the webhook"))
         }
     }
 
