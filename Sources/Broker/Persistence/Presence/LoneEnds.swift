@@ -13,12 +13,18 @@ struct LoneEnds {
     /// The session log gets this many milliseconds to commit the last rows that the node has moved to it.
     private static let commitTime: Int64 = 1000
 
+    /// It is set if the node has joined another cluster, or had undelivered events when it got a peer. Otherwise all its ends
+    /// have preceded its peers' starts, and nobody is told.
+    var mayBeLate = false
+
     private var recent: Set<UInt64> = []
     private var older: Set<UInt64> = []
     /// The node in each slot has been sent this batch. A link that is replaced may not have delivered it.
     private var posted: [Int: (association: UInt64, number: UInt64)] = [:]
     /// From this monotonic time on, in milliseconds, a start that another node raises follows all rows of the ends.
     private var dueAt: Int64?
+
+    var isEmpty: Bool { recent.isEmpty }
 
     static func hash(of clientID: String) -> UInt64 { withBytes(clientID) { stableHash($0) } }
 
@@ -40,9 +46,10 @@ struct LoneEnds {
     /// Call it twice a second. The clients are forgotten when all members have acknowledged them.
     /// - Parameter areRowsShared: is true if the node has peers, and has moved its own rows to the session log.
     mutating func announce(over links: NodeLinks, memberCount: Int, areRowsShared: Bool, now: Int64) {
-        guard !recent.isEmpty else { return }
+        guard !isEmpty else { return mayBeLate = false }
         dueAt = areRowsShared ? dueAt ?? now + Self.commitTime : nil
         guard let dueAt, now >= dueAt else { return }
+        guard mayBeLate else { return self = LoneEnds() }
         var told = 0
         for peer in links.mesh.peers {
             if let last = posted[peer.slot], last.association == peer.association {

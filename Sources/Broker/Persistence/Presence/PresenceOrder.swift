@@ -188,7 +188,8 @@ final class PresenceOrder: PresenceOrdering {
 
     /// A join closes the connections of persistent sessions, and the cluster raises their ends. Their starts may still be in
     /// the node's own buffer and follow those ends, so the node then raises the ends again, behind its rows.
-    func repeatEnds(of sessions: [Session]) {
+    func hasJoined(closing sessions: [Session]) {
+        loneEnds.mayBeLate = true
         guard hadOwnRows || rules.events.hasMovablePresenceRows else { return }
         for session in sessions where !hasWaitingEvents(session) {
             guard let connection = session.connection?.summary else { continue }
@@ -255,6 +256,7 @@ final class PresenceOrder: PresenceOrdering {
     /// Call it twice a second, and when a leader begins to serve the node.
     func resume() {
         if isAlone, logs.state.isServed { hadOwnRows = rules.events.hasMovablePresenceRows }
+        if !isAlone, !loneEnds.isEmpty, hadOwnRows || rules.events.hasMovablePresenceRows { loneEnds.mayBeLate = true }
         if let links = logs.node.links {
             loneEnds.announce(
                 over: links, memberCount: logs.writer.client.memberCount, areRowsShared: !isAlone && canRaise,

@@ -217,7 +217,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         presence.keepEndings()
         unverified.runAll()
         let clean = table.settled.filter { !$0.isPersistent && $0.connection != nil }
-        presence.repeatEnds(of: table.settled.filter(\.isPersistent))
+        presence.hasJoined(closing: table.settled.filter(\.isPersistent))
         presence.awaitRules(for: clean)
         leftBehind = (previous, clean.compactMap { release($0)?.epoch })
         for session in clean { keepConnected(session, hasHeir: false) }
