@@ -174,7 +174,7 @@ import Testing
         let seen = Mutex<[Int]>([])
         let rig = try rig({
             $0.batchesAreRequests = true
-            $0.splitsFailingBatches = true
+            $0.judgesRows = true
             $0.batch.maxMessages = 64
             $0.order = .client
         }) { numbers, _ in
@@ -189,7 +189,7 @@ import Testing
         try rig.edit(
             to: definition({
                 $0.batchesAreRequests = true
-                $0.splitsFailingBatches = true
+                $0.judgesRows = true
                 $0.order = .client
                 $0.retry.skipAfter = 2
             }) { numbers, _ in

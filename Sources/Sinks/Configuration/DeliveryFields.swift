@@ -38,7 +38,7 @@ package enum DeliveryFields {
     package enum Retry {
         package static let onStatus = Field(
             "on_status", .list(.status), default: [408...408, 425...425, 429...429, 500...599],
-            doc: "HTTP statuses that are retried."
+            doc: "HTTP statuses that are retried; unless it is set, also 404, 405 and redirects."
         ).with(.plain)
         package static let onNetworkError = Field(
             "on_network_error", .bool, default: true, doc: "Retries refused, reset and timed-out connections.")
@@ -62,6 +62,12 @@ package enum DeliveryFields {
         package static let skipAfter = Field(
             "skip_after", .int(2...1_000_000),
             doc: "A row that fails this often while other rows of its destination are delivered becomes a dead letter.")
+        package static let rowTimeout = Field(
+            "row_timeout",
+            .durationOrInfinity.limited("a duration of at least 100ms, or infinity") {
+                $0.finite.map { $0 >= .milliseconds(100) } ?? true
+            }, default: .at(.seconds(900)),
+            doc: "A row that keeps failing this long while other rows are accepted becomes a dead letter.")
         package static let respectRetryAfter = Field(
             "respect_retry_after", .bool, default: true, doc: "Whether the server's Retry-After header sets the delay.")
         package static let maximumRetryAfter = Field(
@@ -69,7 +75,7 @@ package enum DeliveryFields {
         static let all = schedule.adding([onStatus, onNetworkError, onAuthError, respectRetryAfter, maximumRetryAfter])
         /// Without the keys that concern HTTP.
         static let schedule = FieldSet(
-            "retry", [initial, maximum, multiplier, jitter, maximumAttempts, skipAfter]
+            "retry", [initial, maximum, multiplier, jitter, maximumAttempts, skipAfter, rowTimeout]
         ) { values, context in
             if values[initial] > values[maximum] {
                 context.report(values.problem(.conflict, "\"initial\" is longer than \"max\"", at: initial))

@@ -46,7 +46,6 @@ package struct SinkEnvironment: Sendable {
     package let hasStore: Bool
     package let archives: ArchiveStore
     package let coverage: CoverageBook
-    let serverProgress = ServerProgress()
     package var nodeName = ""
     /// Has the clock of the rows' timestamps.
     package var runtime: any Runtime = SystemRuntime()

@@ -65,6 +65,10 @@ extension WorkerSettings {
         retry.jitter = retries[Fields.jitter]
         retry.maxAttempts = retries[Fields.maximumAttempts].finite
         retry.skipAfter = retries[Fields.skipAfter]
+        retry.rowTimeout = retries[Fields.rowTimeout].finite
+        retry.timesOutRetriedRows =
+            retries.isSet(Fields.rowTimeout)
+            || !retries.isSet(Fields.maximumAttempts) && !retries.isSet(Fields.onStatus)
         retry.respectsRetryAfter = retries[Fields.respectRetryAfter]
         retry.maxRetryAfter = retries[Fields.maximumRetryAfter]
     }

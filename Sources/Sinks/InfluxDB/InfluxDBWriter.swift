@@ -53,7 +53,6 @@ final class InfluxDBWriter: ServerConnection {
 
     func start(_ transfer: Transfer) {
         self.transfer = transfer
-        transfer.storesUnaffectedRows = true
         if transfer.rows.isEmpty { write(RefusalSearch([])) } else { writeOpenRows(of: transfer) }
     }
 

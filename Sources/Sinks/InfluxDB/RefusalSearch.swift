@@ -17,7 +17,7 @@ struct RefusalSearch {
         case end(ServerError?)
     }
 
-    /// Each answer names one cause. After so many, ``ServerAttempt`` halves the rows instead.
+    /// Each answer names one cause. After so many, the worker halves the rows instead.
     static let maxRounds = 4
     /// Its refusals are quick, and each success of the halving takes a second.
     private static let maxRoundsOfVersion3 = 32
@@ -52,8 +52,7 @@ struct RefusalSearch {
             return .end(refusal.error)
         }
         for (position, row) in rows.enumerated() {
-            guard var error = named[position] else { continue }
-            error.isPartial = WrittenPoint.all(in: transfer.rows[row].body).count > 1
+            guard let error = named[position] else { continue }
             if error.culprit == .row { transfer.reject(row, error) } else { suspects.append((row, error)) }
         }
         rows = rows.indices.filter { named[$0] == nil }.map { rows[$0] }

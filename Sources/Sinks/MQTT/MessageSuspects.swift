@@ -3,7 +3,7 @@ import MQTTClient
 import RowQueue
 
 /// Before MQTT 5, a broker refuses a message by closing the connection, and gives no reason. This compares such a message with
-/// those that the broker has taken, to name the likely cause. ``ServerAttempt`` decides whether the row is at fault. Pure.
+/// those that the broker has taken, to name the likely cause. The worker decides whether the row is at fault. Pure.
 struct MessageSuspects {
     /// A topic whose last messages have closed the connection.
     private struct Topic {
@@ -17,7 +17,7 @@ struct MessageSuspects {
     private static let safeSize = 1024
     /// After so many messages the topic is taken for the cause. Its later rows then wait without being tried, since each try
     /// costs a connection and delays the other topics.
-    private static let rowsToRefuseTopic = 16
+    private static let rowsToRefuseTopic = 2
     /// Beyond it all are forgotten, and noted again at their next close.
     private static let maxTopics = 4096
 
@@ -37,7 +37,7 @@ struct MessageSuspects {
     /// Whether the row should be sent alone, so that no other is duplicated if it closes the connection.
     func isSuspect(_ row: RowFrame) -> Bool { topics[stableHash(row.target)] != nil }
 
-    /// Whether the broker has taken other topics, and none of many messages for this one, with no other likely cause.
+    /// Whether the broker has taken other topics, and none of several messages for this one, with no other likely cause.
     func hasRefusedTopic(_ row: RowFrame) -> Bool {
         guard let topic = topics[stableHash(row.target)] else { return false }
         return topic.rows.count == Self.rowsToRefuseTopic && topic.since < confirmations && likelyCauses(row).isEmpty
@@ -74,7 +74,8 @@ struct MessageSuspects {
             if case .disconnected = error { "\(error)" } else { "The broker gave no reason, as before MQTT 5." }
         return ServerError(
             verdict: hasRefusedTopic(row) && !isOdd ? .obstructed(reason: reason) : .permanent(reason: reason),
-            code: "MQTT connection closed", message: message, culprit: isOdd ? .likelyRow : .unknown)
+            code: "MQTT connection closed", message: message,
+            culprit: isOdd ? .likelyRow : causes.isEmpty ? .likelyServer : .unknown)
     }
 
     /// What the row has that no message had which the broker took.

@@ -14,8 +14,8 @@ enum MySQLErrors {
     ]
     /// An unknown column, table or function, whose name a procedure may have made of a value.
     private static let unknownNameCodes: Set = [1054, 1146, 1305]
-    /// A column without a default, also under a view, a missing partition, and a counter at its limit.
-    private static let tableCodes: Set = [167, 1364, 1423, 1467, 1526, 1748]
+    /// A column without a default, also under a view, a missing partition or parent row, and a counter at its limit.
+    private static let tableCodes: Set = [167, 1216, 1364, 1423, 1452, 1467, 1526, 1748]
     private static let duplicateCodes: Set = [1062, 1586]
 
     /// An error of the connection or of the statement itself.

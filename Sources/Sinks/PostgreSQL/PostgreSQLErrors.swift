@@ -70,8 +70,8 @@ enum PostgreSQLErrors {
         if group == "XX" || setupClasses.contains(group) { return .unknown }
         if error.isRaised { return .likelyRow }
         switch state {
-        // A sequence is at its limit.
-        case "2200H": return .likelyServer
+        // A sequence is at its limit, or the parent row of a foreign key may still be on its way.
+        case "2200H", "23503": return .likelyServer
         case "23505":
             // The key may come from a sequence that is behind its table. Only a role that may read the key is told it.
             guard let columns = error.keyColumns, !statement.tokens.asksForDefault else { return .likelyRow }

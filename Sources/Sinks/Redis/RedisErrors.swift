@@ -5,7 +5,7 @@ import Redis
 ///
 /// Redis cannot roll back, and a script may write before it fails. So a script that has begun to run is never sent again, and most
 /// errors are judged by their words and the template alone. Until a first row is stored, an error of the arguments may be that of a
-/// literal item, and needs a witness. Such a row fails in every attempt, so its witness is not sent again. [ADR-0056]
+/// literal item, and counts against the row only if another is stored. [ADR-0056]
 enum RedisErrors {
     /// Where a row's command was refused.
     enum Stage {

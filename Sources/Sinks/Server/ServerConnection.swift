@@ -9,8 +9,6 @@ protocol ServerConnection: AnyObject {
     /// Drops the connection, and leaves the transfer with the results so far. A later transfer connects again.
     func close()
     var status: ConnectionStatus { get }
-    /// Whether it obeys ``Transfer/isTrial``. A transfer may change that.
-    var canRollBack: Bool { get }
     /// Whether a transfer may lock what other clients need, so that it should be short.
     var holdsLocks: Bool { get }
     /// The ``Transfer/confirmations`` of the running transfer, wherever its results are at present.
@@ -25,7 +23,6 @@ protocol ServerConnection: AnyObject {
 }
 
 extension ServerConnection {
-    var canRollBack: Bool { false }
     var holdsLocks: Bool { false }
     func confirmations(of transfer: Transfer) -> Transfer.Confirmations { transfer.confirmations }
     func interrupt() {}
@@ -52,11 +49,11 @@ struct ServerError: Error, Sendable {
     enum Culprit {
         /// The error shows it, as by naming a value or a size.
         case row
-        /// Most often the row. A few such refusals are believed; more need evidence.
+        /// See ``Verdict/Fault/invalid``.
         case likelyRow
-        /// The row is at fault only if the server takes others.
+        /// See ``Verdict/Fault/unexplained``.
         case unknown
-        /// Most often the server's side, which may still take a few rows. Each of those speaks against only a few refused ones.
+        /// See ``Verdict/Fault/refused``.
         case likelyServer
     }
 
@@ -69,8 +66,6 @@ struct ServerError: Error, Sendable {
     var culprit = Culprit.row
     /// The action has one target, and the server refuses it.
     var refusesOnlyTarget = false
-    /// The server may have stored a part of the refused row, over that of a later one.
-    var isPartial = false
     /// The server has undone the rows in favour of another transaction. Fewer rows are less likely to meet one.
     var isConflict = false
     /// The row refers to one that the server lacks, and that may be on its way.
@@ -80,6 +75,20 @@ struct ServerError: Error, Sendable {
 
     /// Whether it is for ``Transfer/reject(_:_:)``.
     var concernsOneRow: Bool { if case .obstructed = verdict { true } else { isRefusal } }
+
+    /// A refusal as the worker is to judge it.
+    var inDoubt: ServerError {
+        var error = self
+        let reason = verdict.reason ?? ""
+        error.verdict =
+            switch culprit {
+            case .row: verdict
+            case .likelyRow: .paused(reason: reason, fault: .invalid)
+            case .unknown: .paused(reason: reason, fault: .unexplained)
+            case .likelyServer: .paused(reason: reason, fault: .refused)
+            }
+        return error
+    }
 
     func masked(by mask: SecretMask) -> ServerError {
         var error = self
@@ -109,10 +118,7 @@ final class Transfer: @unchecked Sendable {
     typealias Confirmations = [(row: Int, remark: RowRemark?)]
 
     let rows: [RowFrame]
-    /// The server is to judge the rows as always, and then to roll them back.
-    let isTrial: Bool
-    /// Whether an unaffected row is written like any other, and so shows that the server takes rows.
-    var storesUnaffectedRows = false
+    let isTrial = false
     private(set) var isConfirmed: [Bool]
     /// Of single rows: a `permanent` or an `obstructed` verdict.
     private(set) var errors: [Int: ServerError] = [:]
@@ -123,9 +129,8 @@ final class Transfer: @unchecked Sendable {
     private let completion: (Transfer, ServerError?) -> Void
 
     /// - Parameter mask: for its errors, since servers quote user names, databases and commands.
-    init(_ rows: [RowFrame], isTrial: Bool, mask: SecretMask, completion: @escaping (Transfer, ServerError?) -> Void) {
+    init(_ rows: [RowFrame], mask: SecretMask, completion: @escaping (Transfer, ServerError?) -> Void) {
         self.rows = rows
-        self.isTrial = isTrial
         self.mask = mask
         self.completion = completion
         isConfirmed = Array(repeating: false, count: rows.count)

@@ -33,9 +33,9 @@ final class ServerSink: Sink {
 
     init(
         _ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts,
-        _ settings: WorkerSettings, _ parents: MissingParents, errorMask: SecretMask
+        _ settings: WorkerSettings, errorMask: SecretMask
     ) {
-        history = ServerHistory(settings, timeout: timeouts.answer, holdsLocks: connection.holdsLocks, parents: parents)
+        history = ServerHistory(settings, timeout: timeouts.answer, holdsLocks: connection.holdsLocks)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts
@@ -111,12 +111,10 @@ final class ServerSink: Sink {
             let now = MonotonicClock.nanoseconds
             guard now >= history.limits.nextStart else { return }
             nextReport = now + Self.reportInterval
-            let next: (rows: [RowFrame], isWitness: Bool) =
-                if case .write(let attempt) = job { attempt.nextRows(now) } else { ([], false) }
-            let isTrial = next.isWitness && connection.canRollBack
-            let transfer = Transfer(next.rows, isTrial: isTrial, mask: errorMask) { [unowned self] in finish($0, $1) }
+            let rows: [RowFrame] = if case .write(let attempt) = job { attempt.nextRows(now) } else { [] }
+            let transfer = Transfer(rows, mask: errorMask) { [unowned self] in finish($0, $1) }
             running = (transfer, now, TransferDeadline(connection.status, timeouts, now: now))
-            history.limits.noteStart(rows: next.rows.count, now)
+            history.limits.noteStart(rows: rows.count, now)
             connection.start(transfer)
         }
     }
@@ -133,7 +131,6 @@ final class ServerSink: Sink {
         } else if error == nil {
             history.limits.noteAnswer(to: transfer, after: now - ended.startedAt, now)
         }
-        history.canRollBack = connection.canRollBack
         switch jobs[0] {
         case .probe(let completion):
             jobs.removeFirst()

@@ -33,7 +33,7 @@ extension SinkDefinition {
     ) {
         var worker = WorkerSettings()
         worker.batch.maxMessages = 1000
-        worker.splitsFailingBatches = true
+        worker.judgesRows = true
         worker.readDelivery(action, environment)
         // MQTT has no more packet identifiers.
         worker.batch.maxMessages = min(worker.batch.maxMessages, 65_535)
@@ -47,12 +47,9 @@ extension SinkDefinition {
             connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
             answer: limits[DeliveryFields.Timeout.total])
         let secrets = action.secrets
-        let parents = MissingParents(
-            environment.serverProgress, ServerProgress.Writer(origin: origin, action: action.name))
         self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
             ServerSink(
                 try connect(context, timeouts), AttemptRecorder(renderer, context.log), timeouts, context.settings,
-                parents,
                 // Not the variables, which often name a server or a database that its errors have to show.
                 errorMask: SecretMask(secrets.storedValues))
         }

@@ -6,8 +6,6 @@ struct TransferResult {
 
     private(set) var confirmed: [Int]
     private(set) var remarks: [(row: Int, remark: RowRemark)] = []
-    /// The last confirmed row that shows that the server stores rows.
-    private(set) var lastSuccess: Int?
     private(set) var refusals: [RowError] = []
     private(set) var obstructions: [RowError] = []
     /// The rows without a result.
@@ -20,9 +18,6 @@ struct TransferResult {
     init(_ transfer: Transfer, _ error: ServerError?, rows: [Int]) {
         confirmed = rows
         remarks = transfer.remarks.map { (rows[$0.key], $0.value) }
-        lastSuccess = rows.indices.last {
-            transfer.isConfirmed[$0] && (transfer.storesUnaffectedRows || transfer.remarks[$0] == nil)
-        }.map { rows[$0] }
         guard transfer.isConfirmed.contains(false) else { return }
         confirmed = rows.indices.filter { transfer.isConfirmed[$0] }.map { rows[$0] }
         for (index, row) in rows.enumerated() where !transfer.isConfirmed[index] {
@@ -41,19 +36,6 @@ struct TransferResult {
         } else {
             refusals.append((open.removeLast(), error))
             refusals.sort { $0.row < $1.row }
-        }
-    }
-
-    /// Turns these refusals into obstructions, so that their rows are tried again later.
-    mutating func postponeRefusals(where mayPass: (RowError) -> Bool) {
-        for refusal in exchange(&refusals, with: []) {
-            guard mayPass(refusal) else {
-                refusals.append(refusal)
-                continue
-            }
-            var error = refusal.error
-            error.verdict = .obstructed(reason: error.verdict.reason ?? "")
-            obstructions.append((refusal.row, error))
         }
     }
 }

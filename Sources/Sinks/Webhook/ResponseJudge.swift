@@ -2,7 +2,7 @@ import Dispatcher
 import HTTPClient
 import RuleEngine
 
-/// Decides what a response means for its rows. A final status decides, whatever happened to the transfer afterwards.
+/// Classifies a response. A final status decides, whatever happened to the transfer afterwards.
 /// Confined to the HTTP loop's thread.
 final class ResponseJudge {
     /// What the delivery log counts responses by.
@@ -11,18 +11,20 @@ final class ResponseJudge {
     static func classIndex(of status: Int?) -> Int { status.map { min(max($0 / 100, 2), 5) - 1 } ?? 0 }
 
     /// The statuses with which a receiver may fail a whole batch because of one row.
-    private static let rowStatuses = [400, 413, 422, 500]
+    private static let rowStatuses = [400, 404, 410, 413, 422, 500]
 
     private let policy: HTTPRetryPolicy
     private let successCondition: RowCondition?
     private let retryCondition: RowCondition?
-    /// Whether a 404 or the like may concern all rows. With `reply` it is the answer, which a client is waiting for.
-    private let sharesRoute: Bool
+    /// Whether a 404 or the like is retried. With `reply` it is the answer, which a client is waiting for.
+    private let retriesRouteFaults: Bool
+    private let respectsRetryAfter: Bool
     private var setupFaults: SetupFaults
     private lazy var conditions = ResponseConditions()
 
-    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint, hasFixedURL: Bool) {
-        sharesRoute = hasFixedURL && settings.reply == nil
+    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint, _ retry: RetrySettings) {
+        retriesRouteFaults = !settings.listsRetriedStatuses && settings.reply == nil
+        respectsRetryAfter = retry.respectsRetryAfter
         setupFaults = SetupFaults(endpoint)
         policy = settings.policy
         successCondition = settings.successCondition
@@ -33,9 +35,9 @@ final class ResponseJudge {
     func mayBlameOneRow(_ status: Int) -> Bool { Self.rowStatuses.contains(status) || policy.success.contains(status) }
 
     /// - Parameters:
-    ///   - attempt: 1 for the first.
+    ///   - isRepeat: see ``SinkBatch/isRepeat``.
     ///   - mask: for what the reason quotes of the response.
-    func verdict(_ response: HTTPResponse, attempt: Int, mask: SecretMask) -> Verdict {
+    func verdict(_ response: HTTPResponse, isRepeat: Bool, mask: SecretMask) -> Verdict {
         guard let status = response.status else { return verdict(withoutStatus: response) }
         let outcome = policy.outcome(ofStatus: status)
         if outcome == .success {
@@ -52,6 +54,9 @@ final class ResponseJudge {
         switch outcome {
         case .recoverable:
             let after = response.retryAfter ?? reading?.body?.retryAfter
+            if status == 429, after != nil, respectsRetryAfter {
+                return .paused(reason: reason, after: after, fault: .overload)
+            }
             let fault: Verdict.Fault =
                 status == 429 || after != nil ? .overload : Self.rowStatuses.contains(status) ? .processing : .receiver
             return .retryable(reason: reason, after: after, fault: fault)
@@ -59,11 +64,11 @@ final class ResponseJudge {
             let cause = setupFaults.certificateExpiry() ?? "the receiver denies access; check the action's credentials"
             return .paused(reason: "\(reason): \(cause)", after: response.retryAfter)
         // The receiver may still be working on an earlier attempt with the same idempotency key.
-        case .unrecoverable where status == 409 && attempt > 1:
+        case .unrecoverable where status == 409 && isRepeat:
             return .retryable(reason: reason, after: response.retryAfter)
         case .unrecoverable:
-            let cause = sharesRoute ? RouteFaults.cause(of: response, status: status, mask: mask) : nil
-            return cause.map { .paused(reason: $0, fault: .undecided) } ?? .permanent(reason: reason)
+            let cause = retriesRouteFaults ? RouteFaults.cause(of: response, status: status, mask: mask) : nil
+            return cause.map { .retryable(reason: $0, fault: .refused) } ?? .permanent(reason: reason)
         case .success: preconditionFailure("A successful status has its verdict.")
         }
     }

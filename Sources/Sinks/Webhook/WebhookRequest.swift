@@ -11,8 +11,8 @@ final class WebhookRequest {
     var write: (batch: SinkBatch, completion: WriteCompletion)?
     /// The positions in the batch that the current request carries.
     var rows: [Int] = []
-    /// Set once the batch is sent in parts.
-    var split: BatchSplit?
+    /// The positions of the rows that a batch cannot carry.
+    var invalidRows: [Int] = []
     var redirects = 0
     var wasRedirectedTemporarily = false
     /// Whether this attempt was already repeated with a new token.

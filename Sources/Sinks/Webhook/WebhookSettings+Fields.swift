@@ -30,6 +30,7 @@ extension WebhookSettings {
         let retry = values[DeliveryFields.retry]
         policy.success = HTTPStatusSet(values[Action.successStatus])
         policy.retried = HTTPStatusSet(retry[DeliveryFields.Retry.onStatus])
+        listsRetriedStatuses = retry.isSet(DeliveryFields.Retry.onStatus)
         policy.retriesTransportFailures = retry[DeliveryFields.Retry.onNetworkError]
         policy.onUnauthorized = retry[DeliveryFields.Retry.onAuthError]
         successCondition = Action.compile(Action.successWhen, in: values, version: action.version)?.condition

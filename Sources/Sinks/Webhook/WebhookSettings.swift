@@ -83,6 +83,8 @@ package struct WebhookSettings: Sendable {
     package var connectTimeout: Duration = .seconds(15)
     package var totalTimeout: Duration = .seconds(30)
     package var policy = HTTPRetryPolicy()
+    /// Whether the user has written `retry.on_status`, so that no other status is retried.
+    package var listsRetriedStatuses = false
     /// A condition over `status`, `headers` and `body` that a successful status must meet too.
     package var successCondition: RowCondition?
     /// A condition over the same that marks an error as passing.
@@ -211,7 +213,7 @@ extension WorkerSettings {
         var settings = WorkerSettings()
         settings.inflightWindow = 512
         settings.batchesAreRequests = true
-        settings.splitsFailingBatches = true
+        settings.judgesRows = true
         settings.keepsExpiredRows = true
         return settings
     }()

@@ -4,8 +4,8 @@ import Dispatcher
 import HTTPClient
 import RowQueue
 
-/// Delivers batches as HTTP requests. One attempt of a batch may take several: for a token, after a redirect, or in
-/// parts after a refusal. A step returns the outcome, or nil if a request is running. Confined to the HTTP loop's thread.
+/// Delivers batches as HTTP requests. One attempt of a batch may take several: for a token, or after a redirect. A step
+/// returns the outcome, or nil if a request is running. Confined to the HTTP loop's thread.
 final class WebhookSink: Sink {
     private let renderer: WebhookRenderer
     private let settings: WebhookSettings
@@ -34,7 +34,7 @@ final class WebhookSink: Sink {
         settings = renderer.settings
         connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings)
-        judge = ResponseJudge(settings, connector.endpoint, hasFixedURL: renderer.constantTarget != nil)
+        judge = ResponseJudge(settings, connector.endpoint, context.settings.retry)
         gzip = settings.compresses ? ZlibStream(.compress, .gzip) : nil
         if settings.compresses, gzip == nil { throw SinkFailure("out of memory for gzip") }
         if case .oauth2(let oauth) = settings.authentication {
@@ -66,16 +66,17 @@ final class WebhookSink: Sink {
         guard let request = idle.popLast() ?? makeRequest() else { return completion(WriteOutcome(Self.outOfMemory)) }
         request.write = (batch, completion)
         request.rows.removeAll(keepingCapacity: true)
-        var invalid: [Int] = []
+        request.invalidRows = []
         for row in 0..<batch.count {
-            if framing?.accepts(batch[row]) ?? true { request.rows.append(row) } else { invalid.append(row) }
+            if framing?.accepts(batch[row]) ?? true {
+                request.rows.append(row)
+            } else {
+                request.invalidRows.append(row)
+            }
         }
-        if !invalid.isEmpty {
-            let reason = "the body is not JSON, which a batch needs"
-            for row in invalid { record(unsent(batch, [row], .permanent(reason: reason)), batch) }
-            request.split = BatchSplit(sending: request.rows, refused: invalid, reason: reason)
-        }
-        if let outcome = sendNextPart(request, batch) { finish(request, outcome) }
+        for row in request.invalidRows { record(unsent(batch, [row], .permanent(reason: Self.notJSON)), batch) }
+        guard !request.rows.isEmpty else { return finish(request, WriteOutcome(.permanent(reason: Self.notJSON))) }
+        if let outcome = begin(request, batch) { finish(request, outcome) }
     }
 
     func endBackoff() { tokens?.endBackoff() }
@@ -93,12 +94,9 @@ final class WebhookSink: Sink {
     // MARK: Sending
 
     private static let outOfMemory = Verdict.retryable(reason: "out of memory for a request")
+    private static let notJSON = "the body is not JSON, which a batch needs"
 
-    private func sendNextPart(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
-        if let split = request.split {
-            guard let rows = split.next else { return split.outcome(rest: .delivered, batchCount: batch.count) }
-            request.rows = rows
-        }
+    private func begin(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         request.redirects = 0
         request.wasRedirectedTemporarily = false
         request.token = tokens?.current.map { ($0, false) }
@@ -150,7 +148,7 @@ final class WebhookSink: Sink {
 
     private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         let mask = request.reusableSignature.map { self.mask.adding([$0]) } ?? mask
-        var verdict = judge.verdict(response, attempt: batch.attempt, mask: mask)
+        var verdict = judge.verdict(response, isRepeat: batch.isRepeat, mask: mask)
         if verdict == .delivered, request.wasRedirectedTemporarily, settings.successCondition == nil {
             verdict = RouteFaults.verdict(afterTemporaryRedirect: response) ?? verdict
         }
@@ -159,11 +157,9 @@ final class WebhookSink: Sink {
         attempt.responseClass = ResponseJudge.classIndex(of: response.status)
         attempt.timings.read(response.timings)
         attempt.wasSent = response.failure?.isInvalidRequest != true
-        switch verdict {
-        case .permanent, .paused(_, _, .undecided):
+        if verdict != .delivered {
             attempt.cause =
                 response.status.map { "HTTP \($0)" } ?? (attempt.wasSent ? "network_error" : Self.unsentCause)
-        default: break
         }
         attempt.rawResponse = Array(response.body.prefix(DeliveryAttempt.capturedLength))
         if let reply = settings.reply {
@@ -182,7 +178,7 @@ final class WebhookSink: Sink {
             // A cached token may have expired or been revoked, so the request is repeated at once with a new one.
             if !token.isNew, !request.hasRenewedToken {
                 request.hasRenewedToken = true
-                return sendNextPart(request, batch)
+                return begin(request, batch)
             }
         }
         return conclude(attempt, request, batch)
@@ -197,26 +193,16 @@ final class WebhookSink: Sink {
         return target.url
     }
 
-    /// Records the attempt, and continues with the next part if the batch is sent in parts.
-    private func conclude(_ attempt: DeliveryAttempt, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
+    private func conclude(_ attempt: DeliveryAttempt, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
         record(attempt, batch)
-        // One row that the receiver cannot read must not take the others with it.
-        if request.split == nil, request.rows.count > 1, case .permanent(let reason) = attempt.verdict,
-            judge.mayBlameOneRow(attempt.status ?? 0)
-        {
-            request.split = BatchSplit(sending: request.rows, reason: reason)
+        var outcome = WriteOutcome(attempt.verdict)
+        if !request.invalidRows.isEmpty {
+            outcome = WriteOutcome(
+                attempt.verdict, for: attempt.verdict == .delivered ? [] : request.rows, refused: request.invalidRows,
+                reason: Self.notJSON, batchCount: batch.count)
         }
-        guard let split = request.split else { return WriteOutcome(attempt.verdict) }
-        switch attempt.verdict {
-        case .delivered: request.split?.advance(refusal: nil)
-        // Unsendable rows of one batch share their URL and headers, so splitting them cannot help.
-        case .permanent(let reason) where attempt.wasSent: request.split?.advance(refusal: reason)
-        default: return split.outcome(rest: attempt.verdict, batchCount: batch.count)
-        }
-        if attempt.verdict == .delivered || attempt.rows == 1 {
-            request.write?.completion.end(request.rows, refusal: attempt.verdict.reason)
-        }
-        return batch.isInterrupted ? .interrupted : sendNextPart(request, batch)
+        if attempt.verdict != .delivered, judge.mayBlameOneRow(attempt.status ?? 0) { outcome.culprit = .unknownRow }
+        return outcome
     }
 
     private func record(_ attempt: DeliveryAttempt, _ batch: SinkBatch) {
@@ -254,7 +240,6 @@ final class WebhookSink: Sink {
     }
 
     private func finish(_ request: WebhookRequest, _ outcome: WriteOutcome) {
-        request.split = nil
         request.hasRenewedToken = false
         idle.append(request)
         request.write.take()?.completion(outcome)

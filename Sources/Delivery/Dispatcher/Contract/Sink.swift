@@ -55,6 +55,17 @@ package struct WriteOutcome: Sendable, Equatable {
     package let except: [Int]
     /// Those exceptions that are not to be retried, and why. The verdict applies to the others.
     package let refusal: Refusal?
+    /// Which of the rows that remain has caused the verdict.
+    package var culprit = Culprit.all
+
+    package enum Culprit: Sendable, Equatable {
+        /// The verdict applies to each of them.
+        case all
+        /// One of them may have caused it, so even a `permanent` verdict applies only to a row that has it alone.
+        case unknownRow
+        /// The verdict applies to the row at this position, and the others have not been tried.
+        case row(Int)
+    }
 
     /// For a batch that ``SinkBatch/isInterrupted``. It says nothing about the rows that have not ended.
     package static let interrupted = WriteOutcome(.retryable(reason: "the write was interrupted"))
@@ -75,6 +86,22 @@ package struct WriteOutcome: Sendable, Equatable {
         self.delivered = delivered
         self.except = except
         self.refusal = refusal
+    }
+
+    /// Rows that are in neither list have arrived.
+    /// - Parameters:
+    ///   - rest: positions in the batch, like `refused`.
+    ///   - reason: of the refusals.
+    package init(_ verdict: Verdict, for rest: [Int], refused: [Int], reason: String, batchCount: Int) {
+        if refused.count == batchCount {
+            self.init(.permanent(reason: reason))
+        } else if rest.count == batchCount {
+            self.init(verdict)
+        } else {
+            self.init(
+                rest.isEmpty ? .delivered : verdict, delivered: batchCount, except: (rest + refused).sorted(),
+                refusal: refused.isEmpty ? nil : Refusal(rows: refused.sorted(), reason: reason))
+        }
     }
 }
 

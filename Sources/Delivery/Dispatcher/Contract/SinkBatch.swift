@@ -21,15 +21,10 @@ package final class SinkBatch {
     /// The attempts in which single rows were refused.
     private(set) var refusals: [DeliveryID: DeliveryAttempt] = [:]
     private(set) var remarks: [DeliveryID: RowRemark] = [:]
-    /// Set by a sink: the next attempt is to have the next rows of the same order keys too, even beyond the batch's limits.
-    package var wantsLaterRows = false
-    /// Set by a sink with ``Verdict/obstructed(reason:)``: the sink itself ends the wait soon. So it uses up no attempts, which
-    /// would fail the rows behind the obstructed one too.
-    package var isWaitBounded = false
+    /// Whether the receiver may have had a request with these very rows before.
+    package internal(set) var isRepeat = false
     /// The action is being edited, moved or stopped. A write that takes several requests is to start no further one.
     package internal(set) var isInterrupted = false
-    /// What the sink wants to know of it at its next attempt.
-    package var sinkNotes: AnyObject?
     /// Its index in the scheduler's set that has it.
     var slot = -1
 
@@ -62,13 +57,20 @@ package final class SinkBatch {
 
     package func note(_ remark: RowRemark, of row: Int) { remarks[self[row].id] = remark }
 
+    /// A batch without rows that has what this one knows about its attempts.
+    var summary: SinkBatch {
+        let copy = SinkBatch()
+        (copy.attempt, copy.lastAttempt, copy.successStatus, copy.remarks) = (
+            attempt, lastAttempt, successStatus, remarks
+        )
+        return copy
+    }
+
     func reset() {
         if !remarks.isEmpty { remarks = [:] }
         frames.removeAll(keepingCapacity: frames.capacity <= 16_384)
         attempt = 0
-        wantsLaterRows = false
         isInterrupted = false
-        sinkNotes = nil
         lastAttempt = nil
         successStatus = nil
         if !refusals.isEmpty { refusals = [:] }

@@ -16,90 +16,24 @@ final class Delivery {
     /// Rises when it stops waiting, which voids its entry among its destination's retries.
     var ticket = 0
     var retryAt: Int64 = 0
-    /// Replaces ``retryAt`` when it awaits evidence, and a row that may give it comes.
-    var soonestRetry: Int64 = 0
     /// The receiver has named ``retryAt``.
     var isServerPaced = false
     /// Its entry among the saved batches, and whether that lists its rows.
     var savedKey: [UInt8]?
     var isSaved = false
-    var history = History()
-    /// While it is set, the batch has this row in place of ``rows``; see ``RouteSearch``.
-    var witness: Witness?
-
-    struct Witness {
-        let row: QueuedRow
-        /// When the batch's own rows were refused.
-        let dueAt: Int64
-        /// The number of attempts that the batch's own rows have had.
-        let attempt: Int
-        /// The last of those attempts.
-        let last: DeliveryAttempt?
-    }
-
-    /// Why it waits for a retry.
-    enum Wait {
-        case failure
-        /// See ``Verdict/obstructed(reason:)``.
-        case obstacle
-        /// See ``Verdict/Fault/undecided``.
-        case evidence
-        /// See ``Verdict/Fault/declined``.
-        case declined
-    }
-
-    struct History {
-        var firstFailure: Int64?
-        /// Of its last failure.
-        var reason: String?
-        /// Those that count towards `retry.max_attempts`.
-        var failures = 0
-        /// When its last attempt failed, if access was denied.
-        var deniedAt: Int64?
-        /// Its destination's successes and the sink's at its last failure.
-        var successes = 0
-        var sinkSuccesses = 0
-        /// Failures although its destination had taken other rows since the one before.
-        var ownFailures = 0
-        /// Those, and failures of a destination's only row although the sink had delivered others.
-        var strikes = 0
-        var wait = Wait.failure
-        /// The sink's writes in which a row had arrived, at its last obstruction.
-        var deliveringWrites = 0
-        /// Its attempts that have ended undecided.
-        var doubts = 0
-        /// ``RouteEvidence/acceptedAt`` at the start of its last attempt.
-        var acceptedAt = Int64.min
-        /// Set if its next request is to have a witness.
-        var witnessDueAt: Int64?
-        /// The attempts of these very rows that were declined.
-        var declines = 0
-        /// Other rows' requests that begin from then on are evidence against it; nil until it is declined.
-        var declinedAt: Int64?
-        /// The receiver may have taken its rows in an attempt that has failed.
-        var mayBeStored = false
-        /// It is a part of a batch that kept failing.
-        var isPart = false
-        /// An operator has skipped it while it was in flight.
-        var isSkipped = false
-        /// Of the current attempt, like the next two.
-        var isOverdue = false
-        /// See ``DeclinePacer``.
-        var isLeading = false
-        var isForFailingDestination = false
-    }
+    var record = FailureRecord()
+    /// Nil until it has a trial.
+    var trials: Trials?
+    /// An operator has skipped it while it was in flight.
+    var isSkipped = false
+    /// The current attempt takes so long that it does not count against the window.
+    var isOverdue = false
+    /// The current attempt began while its destination had failures.
+    var isForFailingDestination = false
 
     var destination: UInt64 { rows[0].destination }
 
-    /// Whether it keeps failing while others arrive: one row, or rows that the server refuses.
-    func isStuck(_ now: Int64) -> Bool {
-        guard now - (history.firstFailure ?? now) >= 5 * .second else { return false }
-        switch history.wait {
-        case .obstacle, .evidence: return true
-        case .failure: return rows.count == 1 && history.strikes >= 2 && batch.attempt >= 5
-        case .declined: return rows.count == 1 && history.strikes >= 1 && batch.attempt >= 5
-        }
-    }
+    func isStuck(_ now: Int64) -> Bool { record.isStuck(rows: rows.count, now) }
 
     /// Whether the row may join it. A batch has rows of one log, so that it can be saved there.
     func takes(_ row: QueuedRow, _ limits: BatchSettings) -> Bool {
@@ -107,11 +41,6 @@ final class Delivery {
         return rows.count < limits.maxMessages && row.destination == first.destination && row.part == first.part
             && row.frame.place.isShared == first.frame.place.isShared
             && requestBytes + row.frame.requestLength <= limits.maxBytes
-    }
-
-    /// Whether a batch that awaits evidence may take another row. Its sink sends it in parts.
-    func hasRoomForEvidence(_ limits: BatchSettings) -> Bool {
-        rows.count < limits.maxMessages + 1000 && requestBytes < limits.maxBytes + (4 << 20)
     }
 
     func append(_ row: QueuedRow) {
@@ -143,7 +72,9 @@ final class Delivery {
     func reset() {
         replaceRows(with: [])
         batch.reset()
-        history = History()
+        record = FailureRecord()
+        trials = nil
+        isSkipped = false
         savedKey = nil
         isSaved = false
     }

@@ -29,11 +29,9 @@ final class DeliveryScheduler {
     private let settings: WorkerSettings
     private let ledger: RowLedger
     private let retries: RetryQueue
-    private let routes: RouteSearch
+    private var judge: RowJudge
     private var spare: [Delivery] = []
     private var lastPartID: UInt32 = 0
-    /// The writes in which a row has arrived.
-    private var deliveringWrites = 0
 
     /// - Parameter pacer: that of the previous run.
     init(_ settings: WorkerSettings, _ ledger: RowLedger, random: RandomSource, after pacer: RequestPacer?) {
@@ -41,8 +39,8 @@ final class DeliveryScheduler {
         self.ledger = ledger
         destinations = Destinations(settings)
         lanes = RowLanes(settings, ledger, destinations)
-        retries = RetryQueue(settings, destinations, lanes, random: random)
-        routes = RouteSearch(settings, ledger, lanes, destinations, retries)
+        retries = RetryQueue(destinations)
+        judge = RowJudge(settings, random: random)
         window = RequestWindow(settings, after: pacer)
     }
 
@@ -50,7 +48,6 @@ final class DeliveryScheduler {
 
     /// It is in flight until ``complete(_:_:now:)``.
     func next(_ now: Int64) -> Delivery? {
-        retries.hurryWoken()
         guard !isPaused, window.nextStart(now, discountsOverdue: destinations.areSeveral) <= now else { return nil }
         while let destination = destinations.next(now, prefersFailing: window.hasRoomForFailing) {
             // It gets another turn when one of its requests ends.
@@ -58,8 +55,9 @@ final class DeliveryScheduler {
                 continue
             }
             let delivery = nextDelivery(of: destinations.change(destination.key), now)
-            delivery.history.isForFailingDestination = destination.breaker.failures > 0
-            delivery.history.acceptedAt = routes.evidence.acceptedAt
+            delivery.isForFailingDestination = destination.breaker.failures > 0
+            delivery.batch.isRepeat =
+                delivery.batch.attempt > 0 && (delivery.record.failures > 0 || delivery.record.mayBeStored)
             delivery.batch.attempt += 1
             delivery.batch.startedAt = now
             destinations.started(destination, now)
@@ -74,38 +72,32 @@ final class DeliveryScheduler {
         return nil
     }
 
-    /// New rows and retries take turns as the breaker's probe, since the receiver may refuse one of them forever. They also do
-    /// while it refuses single rows, whose retries must not crowd out the others.
+    /// New rows and retries take turns, since the receiver may refuse either of them forever.
     private func nextDelivery(of destination: Destination, _ now: Int64) -> Delivery {
-        let isProbe = !destination.breaker.isClosed
-        let hasNewRows = destination.waiting == 0 || destinations.readyAt(destination) <= now
-        let prefersNew = destination.owesTurnToNewRows && hasNewRows
-        let leader = hasNewRows ? destination.leadingRetry(now) : nil
-        if !prefersNew, let retry = leader ?? destination.dueRetry(now, settings) {
+        let hasNewRows = destination.waiting == 0 || destinations.readyAt(destination, now) <= now
+        let holdsRetries = destination.breaker.blockedUntil(now, forNewRows: false) != nil
+        if !holdsRetries, let retry = destination.dueRetry(now, settings),
+            !hasNewRows || !destination.owesTurnToNewRows || retry.trials?.dueAt != nil
+        {
             retries.remove(retry)
-            if retry.history.wait == .declined {
-                retry.history.isLeading = leader != nil
-                destination.declines.retryStarted(leads: leader != nil, now)
-                destination.owesTurnToNewRows = hasNewRows
-            } else {
-                destination.owesTurnToNewRows = isProbe || retry.history.wait != .failure
-            }
-            if exchange(&retry.batch.wantsLaterRows, with: false) { lanes.extend(retry) }
-            routes.startWitness(for: retry, at: destination)
+            // The first half of a batch has no failure. Halving it before the second one soon shows an outage.
+            destination.owesTurnToNewRows = retry.record.failures > 0
+            startTrial(of: retry, now)
             return retry
         }
         destination.owesTurnToNewRows = false
         let delivery = spare.popLast() ?? Delivery()
-        lanes.fill(delivery, from: destination)
+        if !destination.breaker.isClosed, destination.failure?.verdict.fault?.namesRequest == true {
+            lanes.fill(probe: delivery, from: destination)
+        }
+        if delivery.rows.isEmpty { lanes.fill(delivery, from: destination) }
         delivery.batch.attempt = Int(delivery.rows[0].part.attempts)
-        delivery.history.isPart = delivery.batch.attempt > 0
-        delivery.history.successes = destination.successes
+        delivery.record = FailureRecord(isPart: delivery.batch.attempt > 0)
         return delivery
     }
 
     /// When ``next(_:)`` may have a result.
     func nextStart(_ now: Int64) -> Int64 {
-        retries.hurryWoken()
         let turn = isPaused ? .max : destinations.nextTurn(now)
         return turn == .max ? .max : max(turn, window.nextStart(now, discountsOverdue: destinations.areSeveral))
     }
@@ -131,7 +123,7 @@ final class DeliveryScheduler {
         delivery.batch.attempt = attempts
         delivery.savedKey = savedKey
         delivery.isSaved = savedKey != nil
-        delivery.history.mayBeStored = true
+        delivery.record.mayBeStored = true
         retries.add(delivery, until: .min)
         return true
     }
@@ -141,7 +133,7 @@ final class DeliveryScheduler {
     /// Ends rows of a write that continues.
     /// - Parameter refusal: nil if they have arrived.
     func end(_ rows: [Int], of batch: SinkBatch, refusal: String?) -> Report? {
-        guard let delivery = window.inflight[batch], delivery.witness == nil,
+        guard let delivery = window.inflight[batch], delivery.trials?.isRunning != true,
             case let rows = rows.filter(delivery.markEnded), !rows.isEmpty
         else { return nil }
         window.rows -= rows.count
@@ -162,7 +154,7 @@ final class DeliveryScheduler {
     /// Ends a write without a verdict. Its open rows wait for the next run.
     func cancel(_ batch: SinkBatch) {
         guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
-        routes.removeWitness(of: delivery)
+        delivery.trials?.end(isAnswered: false, delivery, ledger)
         _ = land(delivery)
         guard delivery.openRows > 0 else { return end(delivery) { _ in } }
         if delivery.openRows < batch.count {
@@ -175,13 +167,15 @@ final class DeliveryScheduler {
     func complete(_ batch: SinkBatch, _ outcome: WriteOutcome, now: Int64) -> Report {
         guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
         let destination = land(delivery)
-        if delivery.witness != nil { return completeWitness(of: delivery, at: destination, outcome.verdict, now) }
-        if outcome.verdict.fault == nil { routes.noteAnswer(to: delivery, outcome.verdict, now) }
-        if exchange(&delivery.history.isLeading, with: false) {
-            destination.declines.leadEnded(startedAt: batch.startedAt, now)
-        }
         var report = Report(startedAt: batch.startedAt)
-        if outcome.delivered > 0, outcome.verdict != .delivered || outcome.refusal != nil,
+        let verdict = outcome.verdict
+        lastFailure = verdict.reason
+        if let trials = delivery.trials, trials.isRunning {
+            endTrial(trials, of: delivery, at: destination, verdict, now, &report)
+            return report
+        }
+        var culprit = outcome.culprit
+        if outcome.delivered > 0, verdict != .delivered || outcome.refusal != nil,
             outcome.delivered < batch.count || !outcome.except.isEmpty
         {
             if let refusal = outcome.refusal,
@@ -190,62 +184,31 @@ final class DeliveryScheduler {
             {
                 report.failed = (count, refusal.reason)
             }
+            let except = Set(outcome.except)
+            let arrived = (0..<outcome.delivered).filter { !except.contains($0) }.map { delivery.rows[$0] }
+            if !arrived.isEmpty { noteArrival(of: arrived, in: delivery, at: destination, now, &report) }
+            let id: DeliveryID? = if case .row(let row) = culprit { batch[row].id } else { nil }
             endFirstRows(of: delivery, outcome)
-            report.hasDelivered = outcome.except.count < outcome.delivered
-        }
-        lastFailure = outcome.verdict.reason
-        if report.hasDelivered, outcome.verdict != .delivered, !settings.batchesAreRequests {
+            if let row = delivery.rows.firstIndex(where: { $0.frame.id == id }) { culprit = .row(row) }
             // The rest of a batch that is advancing has not failed yet.
-            destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            delivery.history = Delivery.History(successes: destination.successes, isSkipped: delivery.history.isSkipped)
+            if report.hasDelivered { delivery.record = FailureRecord() }
         }
-        if let lastFailure { delivery.history.reason = lastFailure }
-        if report.hasDelivered || outcome.verdict == .delivered { retries.noteSuccess() }
-        defer { if report.hasDelivered { deliveringWrites += 1 } }
-        switch outcome.verdict {
+        switch verdict {
         case .delivered:
-            destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            if delivery.history.declines > 0 || delivery.history.isPart {
-                destination.declines.noteRetrySuccess(isRecovery: delivery.history.declines > 0, now)
-            }
+            if batch.count > 0 { noteArrival(of: delivery.rows, in: delivery, at: destination, now, &report) }
+            destinations.succeeded(destination, now)
             window.noteSuccess(of: batch, now)
-            report.hasDelivered = report.hasDelivered || batch.count > 0
             if batch.attempt > 1 { count(delivery.rows) { $0.retriedSuccess += 1 } }
             end(delivery) { ledger.deliver($0, of: batch) }
-        case .permanent(let reason):
-            destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            report.failed = ((report.failed?.rows ?? 0) + delivery.openRows, reason)
-            fail(delivery, cause: nil)
-        case .obstructed where exchange(&batch.isWaitBounded, with: false) && !delivery.history.isSkipped:
-            destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            delivery.history = Delivery.History(successes: destination.successes, wait: .obstacle)
-            retries.add(obstructed: delivery, now)
-        case .obstructed(let reason):
-            destinations.succeeded(destination, startedAt: batch.startedAt, now)
-            noteObstacle(of: delivery, now)
-            let isLastAttempt = delivery.history.failures >= settings.retry.maxAttempts ?? .max
-            if !failIfDue(delivery, reason, isLastAttempt: isLastAttempt, &report) {
-                retries.add(obstructed: delivery, now)
+        case .permanent where culprit == .all:
+            destinations.succeeded(destination, now)
+            fail(delivery, cause: nil, &report)
+        default:
+            if case .row(let row) = culprit, delivery.rows.count > 1 {
+                split(delivery, keeping: row..<row + 1, isHalved: false)
             }
-        case .paused(_, _, .undecided) where settings.batchesAreRequests:
-            searchRoute(with: delivery, at: destination, outcome.verdict, now, &report)
-        case .paused(let reason, let after, .undecided):
-            noteDoubt(about: delivery, at: destination, outcome.verdict, now, &report)
-            if !failIfDue(delivery, reason, isLastAttempt: false, &report) {
-                retries.add(undecided: delivery, hasUntriedRows: after == .zero, now)
-            }
-        case .paused(let reason, _, .declined):
-            let blame = noteDecline(of: delivery, at: destination, outcome.verdict, now, &report)
-            if !failIfDue(delivery, reason, isLastAttempt: false, &report) { retry(declined: delivery, blame, now) }
-        case .retryable(let reason, let after, let fault), .paused(let reason, let after, let fault):
-            delivery.history.wait = .failure
-            if [.receiver, .processing, .noResponse].contains(fault) { delivery.history.mayBeStored = true }
-            let asked = after.flatMap { settings.retry.honored(retryAfter: $0) }.map(now.addingSaturating) ?? 0
-            let blame = noteFailure(of: delivery, at: destination, outcome.verdict, notBefore: asked, now, &report)
-            if !failIfDue(delivery, reason, isLastAttempt: blame.isLastAttempt && !blame.splits, &report) {
-                if blame.splits { split(delivery, at: delivery.rows.count / 2) }
-                retries.add(delivery, after: blame, at: destination, asked: asked, now)
-            }
+            let ruling = judge.rule(on: verdict, of: situation(of: delivery, at: destination), &delivery.record, now)
+            apply(ruling, to: delivery, at: destination, verdict, now, &report)
         }
         return report
     }
@@ -262,129 +225,134 @@ final class DeliveryScheduler {
         return destination
     }
 
-    private func noteObstacle(of delivery: Delivery, _ now: Int64) {
-        let isRepeated = exchange(&delivery.history.wait, with: .obstacle) == .obstacle
-        if exchange(&delivery.history.deliveringWrites, with: deliveringWrites) != deliveringWrites, isRepeated {
-            delivery.history.strikes += 1
-        }
-        delivery.history.firstFailure = delivery.history.firstFailure ?? now
-        delivery.history.failures += 1
-    }
-
-    /// Only a batch's first such failure counts for the breaker, so that it takes the rows of many order keys to open it.
-    private func noteDoubt(
-        about delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
+    private func noteArrival(
+        of rows: [QueuedRow], in delivery: Delivery, at destination: Destination, _ now: Int64, _ report: inout Report
     ) {
-        let isRepeated = exchange(&delivery.history.wait, with: .evidence) == .evidence
-        delivery.history.firstFailure = delivery.history.firstFailure ?? now
-        destinations.failed(destination, verdict, notBefore: 0, isOwn: isRepeated, now)
-        report.isBreakerOpen = !destination.breaker.isClosed
-        report.isOwnFault = !report.hasDelivered && delivery.rows.count == 1 && destination.breaker.failures <= 1
-    }
-
-    private func searchRoute(
-        with delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
-    ) {
-        switch routes.decide(on: delivery, at: destination, verdict, now) {
-        case .fail:
-            report.failed = ((report.failed?.rows ?? 0) + delivery.rows.count, verdict.reason ?? "")
-            fail(delivery, cause: delivery.history.isSkipped ? RowFailure.skippedCause : nil)
-        case .split(let count):
-            split(delivery, at: count)
-            retries.add(delivery, until: now)
-        case .wait: break
-        }
-        report.isBreakerOpen = !destination.breaker.isClosed
-        report.isOwnFault = !report.isBreakerOpen && !routes.evidence.suggestsOutage
-    }
-
-    private func completeWitness(of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64)
-        -> Report
-    {
         let batch = delivery.batch
-        var report = Report(hasDelivered: verdict == .delivered, startedAt: batch.startedAt)
-        routes.endWitness(of: delivery, at: destination, verdict, now) { row in
-            report.failed = (1, verdict.reason ?? "")
-            fail(row.frame, cause: nil, of: batch)
-        }
-        report.isBreakerOpen = !destination.breaker.isClosed
-        return report
+        report.hasDelivered = true
+        destinations.succeeded(destination, now)
+        // A statement without effect does not show that the server stores rows.
+        guard batch.remarks.isEmpty || rows.contains(where: { batch.remarks[$0.frame.id] == nil }) else { return }
+        destination.acceptedAt = max(destination.acceptedAt, batch.startedAt)
+        judge.noteAccepted(delivery.record, keys: rows.lazy.map(lanes.key(of:)), startedAt: batch.startedAt)
+        retries.noteAcceptance(now)
     }
 
-    private func noteDecline(
-        of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
-    ) -> DeclineBlame {
-        delivery.history.wait = .declined
-        delivery.history.firstFailure = delivery.history.firstFailure ?? now
-        let blame = DeclineBlame(of: delivery, at: destination, settings, now)
-        destinations.declined(destination, verdict, blame, startedAt: delivery.batch.startedAt, now)
-        report.isOwnFault = blame.isOwn
-        return blame
+    // MARK: Failures
+
+    private func situation(of delivery: Delivery, at destination: Destination) -> RowJudge.Situation {
+        let first = delivery.rows[0]
+        let later = lanes.lane(behind: first)?.rows
+        return RowJudge.Situation(
+            count: delivery.rows.count,
+            key: settings.order.isOrdered || destinations.areSeveral ? lanes.key(of: first) : nil,
+            queuedAt: delivery.queuedAt, destinationAcceptedAt: destination.acceptedAt,
+            hasOtherRows: destination.ready.first != nil, laterRows: later?.count ?? 0,
+            isNextRowForDestination: later?.first?.destination == first.destination)
     }
 
-    private func retry(declined delivery: Delivery, _ blame: DeclineBlame, _ now: Int64) {
-        guard let count = blame.firstPart else { return retries.add(declined: delivery, now) }
-        split(delivery, at: count)
-        // Order may keep all other rows behind this part, so that no more evidence comes.
-        if blame.isOwn { delivery.history.strikes = 1 }
-        retries.add(delivery, until: now)
-    }
-
-    /// - Parameter notBefore: the time that the receiver has asked for, or 0.
-    private func noteFailure(
-        of delivery: Delivery, at destination: Destination, _ verdict: Verdict, notBefore: Int64, _ now: Int64,
+    private func apply(
+        _ ruling: RowJudge.Ruling, to delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
         _ report: inout Report
-    ) -> Blame {
-        delivery.history.firstFailure = delivery.history.firstFailure ?? now
-        let blame = Blame(verdict, of: delivery, at: destination, sinkSuccesses: destinations.successes, settings, now)
-        let sparesReceiver = blame.isOwn || blame.isExpected
-        if !verdict.isPause, !sparesReceiver, destinations.isSignOfLoad(failureOf: destination, now) {
+    ) {
+        let asked = verdict.retryAfter.flatMap(settings.retry.honored).map(now.addingSaturating) ?? 0
+        if ruling.blame != .rows, verdict.maySignifyLoad, destinations.isSignOfLoad(failureOf: destination, now) {
             window.noteFailure(of: delivery.batch, isThrottled: verdict.fault == .overload, now)
         }
-        destinations.failed(destination, verdict, notBefore: notBefore, isOwn: sparesReceiver, now)
-        // A single row that keeps failing may hold up all others, which must not look healthy.
-        report.isOwnFault = blame.isOwn || blame.isExpected && blame.splits
-        report.isBreakerOpen = !destination.breaker.isClosed
-        return blame
-    }
-
-    /// - Returns: whether the rows have become dead letters, because they are skipped or out of attempts.
-    private func failIfDue(_ delivery: Delivery, _ reason: String, isLastAttempt: Bool, _ report: inout Report) -> Bool
-    {
-        let batch = delivery.batch
-        let isAlone = batch.count == 1 || delivery.history.wait == .obstacle
-        let isSkipped =
-            delivery.history.isSkipped || isAlone && delivery.history.strikes >= settings.retry.skipAfter ?? .max
-        guard isSkipped || isLastAttempt else { return false }
-        report.failed = (
-            (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", on the last attempt")
-        )
-        fail(delivery, cause: isSkipped ? RowFailure.skippedCause : RowFailure.maxAttemptsCause)
-        return true
-    }
-
-    /// The later rows go back to their lanes, and form a batch of their own. Both parts have all their attempts again.
-    private func split(_ delivery: Delivery, at count: Int) {
-        lastPartID &+= 1
-        let part = BatchPart(id: lastPartID, attempts: Int32(clamping: delivery.batch.attempt))
-        let first = Array(delivery.rows.prefix(count))
-        let second = delivery.rows.dropFirst(first.count).map { row in
-            var row = row
-            row.part = part
-            return row
+        if verdict.fault == nil {
+            destinations.succeeded(destination, now)
+        } else {
+            destinations.failed(destination, verdict, ruling.blame, notBefore: asked, now)
         }
-        lanes.putBack(second)
-        lanes.release(second, except: first)
-        delivery.replaceRows(with: first)
-        delivery.history.isPart = true
-        delivery.history.failures = 0
-        delivery.history.ownFailures = 0
-        delivery.history.strikes = 0
-        delivery.history.declines = 0
-        delivery.history.mayBeStored = false
-        delivery.history.wait = .failure
+        report.isOwnFault = ruling.blame == .rows
+        report.isBreakerOpen = !destination.breaker.isClosed
+        if delivery.record.triedRows == 0 { delivery.trials = nil }
+        switch delivery.isSkipped ? .fail(cause: RowFailure.skippedCause) : ruling.step {
+        case .fail(let cause): fail(delivery, cause: cause, &report)
+        case .failWithTriedRows: failWithTriedRows(delivery, &report)
+        case .halve:
+            split(delivery, keeping: 0..<delivery.rows.count / 2, isHalved: true)
+            retries.add(delivery, until: max(asked, now), isServerPaced: asked > 0)
+        case .tryNextRow:
+            delivery.trials = delivery.trials ?? Trials()
+            delivery.trials?.dueAt = now
+            retries.add(delivery, until: .min)
+        case .retry(let delay):
+            if delivery.record.isObstructed { lanes.divert(delivery) }
+            retries.add(
+                delivery, until: max(asked, now.addingSaturating(delay)), isServerPaced: asked > 0,
+                awaitsAcceptance: ruling.awaitsAcceptance)
+        case .pause:
+            // An open breaker times the probes. Otherwise a success of other rows ends the wait.
+            let delay = destination.breaker.isClosed ? settings.breaker.openFor.nanoseconds : 0
+            retries.add(delivery, until: max(asked, now.addingSaturating(delay)), isServerPaced: asked > 0)
+        }
+    }
+
+    /// The other rows go back to their lanes.
+    /// - Parameter isHalved: the other rows may have caused the failure too, and form a batch of their own.
+    private func split(_ delivery: Delivery, keeping kept: Range<Int>, isHalved: Bool) {
+        let rows = Array(delivery.rows[kept])
+        var others = delivery.rows
+        others.removeSubrange(kept)
+        if isHalved {
+            lastPartID &+= 1
+            let part = BatchPart(id: lastPartID, attempts: Int32(clamping: delivery.batch.attempt))
+            for index in others.indices { others[index].part = part }
+        }
+        lanes.putBack(others)
+        lanes.release(others, except: rows)
+        delivery.replaceRows(with: rows)
+        delivery.record = FailureRecord(isPart: isHalved)
         delivery.isSaved = false
     }
+
+    // MARK: Trials
+
+    /// A trial that cannot follow at once is left out, since the receiver may have recovered meanwhile.
+    private func startTrial(of delivery: Delivery, _ now: Int64) {
+        guard let trials = delivery.trials, let dueAt = trials.dueAt.take(),
+            now - max(dueAt, window.rateLimitEnd) < .second,
+            let lane = lanes.lane(behind: delivery.rows[0])
+        else { return }
+        trials.start(in: lane, delivery.batch, ledger)
+    }
+
+    private func endTrial(
+        _ trials: Trials, of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
+        _ report: inout Report
+    ) {
+        let isAccepted = verdict == .delivered && delivery.batch.remarks[delivery.batch[0].id] == nil
+        trials.end(isAnswered: verdict.concernsRows, delivery, ledger)
+        guard !isAccepted else {
+            noteArrival(of: delivery.rows, in: delivery, at: destination, now, &report)
+            return failWithTriedRows(delivery, &report)
+        }
+        let ruling = judge.rule(onTrial: verdict, of: situation(of: delivery, at: destination), &delivery.record, now)
+        apply(ruling, to: delivery, at: destination, verdict, now, &report)
+    }
+
+    /// The rows that have been tried end with the failing one, so that none of them is sent after a later row.
+    private func failWithTriedRows(_ delivery: Delivery, _ report: inout Report) {
+        let first = delivery.rows[0]
+        var count = 1
+        lastFailure = delivery.record.verdict?.reason
+        fail(first.frame, cause: nil, of: delivery.batch)
+        _ = delivery.markEnded(0)
+        while let lane = lanes.lane(behind: first), let row = lane.rows.first,
+            let request = delivery.trials?.requests[row.frame.id]
+        {
+            let isDelivered = request.lastAttempt?.verdict == .delivered
+            if !isDelivered { count += 1 }
+            lanes.endFirst(of: lane) {
+                isDelivered ? ledger.deliver($0, of: request) : fail($0, cause: nil, of: request)
+            }
+        }
+        report.failed = (count, lastFailure ?? "")
+        end(delivery) { _ in }
+    }
+
+    // MARK: Ends
 
     /// The rows at the beginning have their outcome, apart from some. The others stay a batch.
     private func endFirstRows(of delivery: Delivery, _ outcome: WriteOutcome) {
@@ -417,8 +385,9 @@ final class DeliveryScheduler {
         }
     }
 
-    private func fail(_ delivery: Delivery, cause: String?) {
-        routes.endArrivedWitnesses(behind: delivery)
+    private func fail(_ delivery: Delivery, cause: String?, _ report: inout Report) {
+        let summary = RowFailure(cause: cause ?? "", reason: lastFailure ?? "").summary
+        report.failed = ((report.failed?.rows ?? 0) + delivery.openRows, summary)
         end(delivery) { fail($0, cause: cause, of: delivery.batch) }
     }
 
@@ -469,9 +438,8 @@ final class DeliveryScheduler {
 
     /// Makes a failing batch dead letters; one in flight if that attempt fails too.
     func skip(_ delivery: Delivery) {
-        guard waiting[delivery.batch] != nil else { return delivery.history.isSkipped = true }
-        retries.remove(delivery)
-        fail(delivery, cause: RowFailure.skippedCause)
+        guard waiting[delivery.batch] != nil else { return delivery.isSkipped = true }
+        end(waiting: delivery) { fail($0, cause: RowFailure.skippedCause, of: delivery.batch) }
     }
 
     /// Ends the scheduler, once all writes have ended or are cancelled. The caller takes over all frames.

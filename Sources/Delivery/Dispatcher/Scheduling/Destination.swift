@@ -25,14 +25,11 @@ final class Destination {
     let key: UInt64
     var ready = ReadyLanes()
     var breaker: CircuitBreaker
-    var declines: DeclinePacer
     var inflight = 0
-    /// Final answers.
-    var successes = 0
-    /// When the latest request with a final answer began.
-    var lastSuccessStart = Int64.min
-    /// Failures of the parts of halved batches since the last final answer.
-    var failedParts = 0
+    /// Whether it has ever given a final answer.
+    var hasAnswered = false
+    /// When the latest request began whose rows it has accepted.
+    var acceptedAt = Int64.min
     var triedAt: Int64 = 0
     /// While it has consecutive failures: when they began, and the last one.
     var failure: (since: Int64, verdict: Verdict)?
@@ -45,18 +42,15 @@ final class Destination {
     var timer = Int64.max
 
     private var retries = Heap<Turn>()
-    /// The retries that ``declines`` spaces.
-    private var declined = Heap<Turn>()
     /// Batches that wait for a retry.
     private(set) var waiting = 0
     private(set) var waitingBytes = 0
-    /// Those whose time the receiver or ``declines`` sets.
+    /// Those whose time the receiver sets.
     private var paced = 0
 
     init(key: UInt64, _ settings: WorkerSettings) {
         self.key = key
         breaker = CircuitBreaker(settings.breaker, firstDelay: settings.retry.initial)
-        declines = DeclinePacer(settings)
     }
 
     var isIdle: Bool { ready.first == nil && waiting == 0 && inflight == 0 }
@@ -65,36 +59,24 @@ final class Destination {
 
     func addRetry(_ delivery: Delivery) {
         count(delivery, 1)
-        if delivery.history.wait == .declined {
-            declined.insert(Turn(delivery))
-        } else {
-            retries.insert(Turn(delivery))
-        }
+        retries.insert(Turn(delivery))
     }
 
     func removeRetry(_ delivery: Delivery) {
         count(delivery, -1)
         delivery.ticket += 1
-        guard waiting == 0 else { return }
-        retries = Heap()
-        declined = Heap()
+        if waiting == 0 { retries = Heap() }
     }
 
     private func count(_ delivery: Delivery, _ change: Int) {
         waiting += change
         waitingBytes += change * delivery.bytes
-        if delivery.isServerPaced || delivery.history.wait == .declined { paced += change }
+        if delivery.isServerPaced { paced += change }
     }
 
     /// The one that is due first.
     var nextRetry: (delivery: Delivery, time: Int64)? {
         while let next = retries.min, !next.isValid { retries.removeMin() }
-        while let next = declined.min, !next.isValid { declined.removeMin() }
-        if let first = declined.min, case let time = max(first.time, declines.nextStart),
-            time < retries.min?.time ?? .max
-        {
-            return (first.delivery, time)
-        }
         return retries.min.map { ($0.delivery, $0.time) }
     }
 
@@ -115,25 +97,13 @@ final class Destination {
         return retries.unordered.filter { $0.isValid && !$0.delivery.isServerPaced }.min()?.delivery
     }
 
-    /// A declined batch that may go ahead of new rows; see ``DeclinePacer``.
-    func leadingRetry(_ now: Int64) -> Delivery? {
-        guard waiting > 0, declines.mayLead(now) else { return nil }
-        while let next = declined.min, !next.isValid { declined.removeMin() }
-        return declined.min.flatMap { $0.time <= now ? $0.delivery : nil }
-    }
-
     /// Makes its retries due.
     func hurry(_ now: Int64, overridesServer: Bool) {
         guard waiting > 0 else { return }
-        func hurried(_ turns: Heap<Turn>) -> Heap<Turn> {
-            let deliveries = turns.unordered.filter(\.isValid).map(\.delivery)
-            for delivery in deliveries where overridesServer || !delivery.isServerPaced {
-                delivery.retryAt = min(delivery.retryAt, now)
-            }
-            return Heap(deliveries.map(Turn.init))
+        let deliveries = retries.unordered.filter(\.isValid).map(\.delivery)
+        for delivery in deliveries where overridesServer || !delivery.isServerPaced {
+            delivery.retryAt = min(delivery.retryAt, now)
         }
-        retries = hurried(retries)
-        declined = hurried(declined)
-        if overridesServer { declines.hurry() }
+        retries = Heap(deliveries.map(Turn.init))
     }
 }

@@ -43,8 +43,6 @@ final class Destinations {
     private var latest: [(key: UInt64, at: Int64)] = []
     private var recentlyFailed = Deque<UInt64>()
     private var firstKey: UInt64?
-    /// Of all destinations.
-    private(set) var successes = 0
     /// Whether two different ones have had rows.
     private(set) var areShared = false
 
@@ -118,28 +116,26 @@ final class Destinations {
     var hasTurn: Bool { !healthy.isEmpty || !failing.isEmpty }
 
     /// When it can begin a new batch.
-    func readyAt(_ destination: Destination) -> Int64 {
+    func readyAt(_ destination: Destination, _ now: Int64) -> Int64 {
         let ready = destination.ready
         // Batches stay in memory, which the other destinations need.
         guard ready.first != nil,
             !areSeveral || destination.breaker.failures == 0 || destination.waitingBytes <= settings.memoryBytes / 8
         else { return .max }
         let batch = settings.batch
+        let admittedAt = destination.breaker.blockedUntil(now, forNewRows: true) ?? .min
         guard batch.maxWait > .zero, !isFlushing, !isUrgent, ready.rows < batch.maxMessages,
             // No other rows may join a part of a halved batch.
             ready.bytes < batch.maxBytes, ready.first?.rows.first?.part.attempts == 0
-        else {
-            return destination.declines.holdEnd
-        }
-        return max(ready.since.addingSaturating(batch.maxWait.nanoseconds), destination.declines.holdEnd)
+        else { return admittedAt }
+        return max(ready.since.addingSaturating(batch.maxWait.nanoseconds), admittedAt)
     }
 
     private func nextStart(of destination: Destination, _ now: Int64) -> Int64 {
-        var start = readyAt(destination)
-        if destination.waiting > 0 {
-            start = min(start, destination.nextRetry?.time ?? .max, destination.nextProbe(settings))
-        }
-        return max(start, destination.breaker.blockedUntil(now) ?? .min)
+        guard destination.waiting > 0 else { return readyAt(destination, now) }
+        let retry = min(destination.nextRetry?.time ?? .max, destination.nextProbe(settings))
+        return min(
+            readyAt(destination, now), max(retry, destination.breaker.blockedUntil(now, forNewRows: false) ?? .min))
     }
 
     private func refresh(_ now: Int64) {
@@ -175,23 +171,17 @@ final class Destinations {
     // MARK: Outcomes
 
     func started(_ destination: Destination, _ now: Int64) {
-        destination.breaker.attempt(now)
+        destination.breaker.attempt()
         destination.triedAt = now
         destination.inflight += 1
         if isPaced { outage.nextStart = now + outage.interval }
     }
 
     /// It has given a final answer.
-    func succeeded(_ destination: Destination, startedAt: Int64, _ now: Int64) {
-        destination.successes += 1
-        destination.lastSuccessStart = max(destination.lastSuccessStart, startedAt)
-        destination.failedParts = 0
-        destination.declines.succeeded(now)
-        successes += 1
+    func succeeded(_ destination: Destination, _ now: Int64) {
+        destination.hasAnswered = true
         if areSeveral { noteSuccess(of: destination.key, now) }
-        let wasPaused =
-            destination.failure?.verdict.isPause == true
-            && ![.undecided, .declined].contains(destination.failure?.verdict.fault)
+        let wasPaused = destination.failure?.verdict.isPause == true
         destination.failure = nil
         if destination.breaker.succeeded() || wasPaused { destination.hurry(now, overridesServer: false) }
         let ended = exchange(&outage, with: Outage())
@@ -222,14 +212,13 @@ final class Destinations {
         return true
     }
 
-    /// - Parameters:
-    ///   - notBefore: the time that the receiver has asked for, or 0.
-    ///   - isOwn: the rows are at fault, not the destination.
-    func failed(_ destination: Destination, _ verdict: Verdict, notBefore: Int64, isOwn: Bool, _ now: Int64) {
+    /// - Parameter notBefore: the time that the receiver has asked for, or 0.
+    func failed(_ destination: Destination, _ verdict: Verdict, _ blame: RowJudge.Blame, notBefore: Int64, _ now: Int64)
+    {
         let wasClosed = destination.breaker.isClosed
-        destination.breaker.failed(
-            now, notBefore: notBefore, effect: effect(of: verdict, at: destination), isOwn: isOwn)
-        guard !isOwn else { return }
+        destination.breaker.failed(now, notBefore: notBefore, effect: effect(of: verdict, blame, at: destination))
+        if verdict.isPause, verdict.fault == .overload { destination.breaker.pause(until: notBefore) }
+        guard blame != .rows else { return }
         destination.failure = (destination.failure?.since ?? now, verdict)
         outage.hasNoConnection = verdict.fault?.concernsAllDestinations == true
         guard wasClosed, settings.breaker.failures > 0,
@@ -247,23 +236,16 @@ final class Destinations {
         outage.nextStart = now + outage.interval
     }
 
-    /// Only the first failure of a batch counts for the breaker, so that a row that is always declined holds up no other.
-    func declined(_ destination: Destination, _ verdict: Verdict, _ blame: DeclineBlame, startedAt: Int64, _ now: Int64)
+    private func effect(of verdict: Verdict, _ blame: RowJudge.Blame, at destination: Destination)
+        -> CircuitBreaker.Effect
     {
-        destination.declines.declined(startedAt: startedAt, isNewPart: blame.isNewPart, now)
-        guard !blame.isFirst else { return failed(destination, verdict, notBefore: 0, isOwn: false, now) }
-        destination.breaker.releaseProbe(now)
-        if !blame.isOwn { destination.failure = (destination.failure?.since ?? now, verdict) }
-    }
-
-    private func effect(of verdict: Verdict, at destination: Destination) -> CircuitBreaker.Effect {
-        // A `RouteSearch` reports only the failures that are to open the breaker.
-        if verdict.fault == .undecided { return settings.batchesAreRequests ? .opens : .counts }
-        guard verdict.isPause else { return .counts }
-        if verdict.fault == .declined, destination.breaker.failures == 0 { return .counts }
+        guard blame != .rows else { return .none }
+        guard verdict.isPause, verdict.fault?.namesRequest != true else {
+            return blame == .receiver ? .counts : .countsForRetries
+        }
         guard verdict.fault == .denied else { return .opens }
         // One denial after a success may concern its rows alone. The next request tells.
-        return destination.successes > 0 && destination.breaker.failures == 0 ? .counts : .opensLongest
+        return destination.hasAnswered && destination.breaker.failures == 0 ? .counts : .opensLongest
     }
 
     /// Closes all breakers, and makes all retries due.
@@ -289,7 +271,8 @@ final class Destinations {
     func isBlocked(_ now: Int64) -> Bool { blockedUntil(now) != nil }
 
     func blockedUntil(_ now: Int64) -> Int64? {
-        areSeveral ? (outage.nextStart > now ? outage.nextStart : nil) : main.breaker.blockedUntil(now)
+        areSeveral
+            ? (outage.nextStart > now ? outage.nextStart : nil) : main.breaker.blockedUntil(now, forNewRows: true)
     }
 
     /// Whether the rows that wait for a fuller batch have one destination, and how many they are.

@@ -36,8 +36,8 @@ final class Lane {
     var isSide = false
     /// Of a side lane: the key of the lane whose first row cannot join it while it has deferred rows.
     var blockedLane: UInt64?
-    /// The batch that holds it, if that wants its next rows.
-    var watcher: Delivery?
+    /// So many of its first rows stay in memory while it is held, since they have had a trial.
+    var triedRows = 0
     /// It has had so many rows that it is not worth reusing.
     var isLarge = false
 
@@ -57,7 +57,7 @@ final class Lane {
 /// The lanes whose first rows can be sent to one destination, in the order of their turns.
 struct ReadyLanes {
     private(set) unowned(unsafe) var first: Lane?
-    private unowned(unsafe) var last: Lane?
+    private(set) unowned(unsafe) var last: Lane?
     /// Of the lanes' rows in memory, like the next.
     private(set) var rows = 0
     private(set) var bytes = 0

@@ -51,14 +51,14 @@ struct RequestWindow {
         nextOverdueCheck = now + Self.overdueCheckInterval
         let longest = max(.second, 4 * concurrency.baseline)
         for delivery in inflight.all where now - delivery.batch.startedAt > longest {
-            if !exchange(&delivery.history.isOverdue, with: true) { overdue += 1 }
+            if !exchange(&delivery.isOverdue, with: true) { overdue += 1 }
         }
     }
 
     mutating func start(_ delivery: Delivery, _ now: Int64) {
         inflight.insert(delivery)
         rows += delivery.rows.count
-        if delivery.history.isForFailingDestination { forFailing += 1 }
+        if delivery.isForFailingDestination { forFailing += 1 }
         pacer.requestStarted(now, cost: min(maxCost, delivery.rows.count))
         concurrency.requestStarted(inflight: inflight.count - overdue)
     }
@@ -66,8 +66,8 @@ struct RequestWindow {
     mutating func end(_ delivery: Delivery) {
         inflight.remove(delivery)
         rows -= delivery.openRows
-        if exchange(&delivery.history.isOverdue, with: false) { overdue -= 1 }
-        if delivery.history.isForFailingDestination { forFailing -= 1 }
+        if exchange(&delivery.isOverdue, with: false) { overdue -= 1 }
+        if delivery.isForFailingDestination { forFailing -= 1 }
     }
 
     /// Counts a further request of one attempt, such as a redirect, against the rate limit.

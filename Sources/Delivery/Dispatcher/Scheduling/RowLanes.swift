@@ -18,8 +18,6 @@ final class RowLanes {
     private var sideLanes = 0
     /// The rows in memory that wait for an earlier batch of their lane.
     private(set) var heldRows = 0
-    /// The batches whose lanes have got rows since ``watch(_:)``, for the owner to take.
-    var woken: [Delivery] = []
 
     init(_ settings: WorkerSettings, _ ledger: RowLedger, _ destinations: Destinations) {
         self.settings = settings
@@ -103,10 +101,7 @@ final class RowLanes {
     private func push(_ row: QueuedRow, to lane: Lane) {
         lane.rows.append(row)
         lane.bytes += row.frame.length
-        if lane.isHeld {
-            heldRows += 1
-            if lane.watcher != nil, let watcher = lane.watcher.take() { woken.append(watcher) }
-        }
+        if lane.isHeld { heldRows += 1 }
         if lane.rows.count > 64 { lane.isLarge = true }
         if let listed = lane.listedAt {
             destinations.change(listed).ready.count(rows: 1, bytes: row.frame.length)
@@ -191,7 +186,7 @@ final class RowLanes {
 
     // MARK: Batches
 
-    /// See ``Sink/batchGrowth``. The limits never shrink, so that a large batch that awaits evidence keeps its room for it.
+    /// See ``Sink/batchGrowth``. The limits never shrink.
     func growBatches(by factor: Int) {
         if factor > 1, factor * settings.batch.maxMessages > limits.maxMessages {
             limits.maxMessages = factor * settings.batch.maxMessages
@@ -207,17 +202,30 @@ final class RowLanes {
             lane !== passed
         {
             let count = delivery.rows.count
-            move(from: lane, to: delivery) { delivery.takes($0, limits) }
+            move(from: lane, to: delivery)
             guard delivery.rows.count == count else { continue }
             passed = passed ?? lane
             passes += 1
         }
     }
 
-    @inline(__always)
-    private func move(from lane: Lane, to delivery: Delivery, while takes: (QueuedRow) -> Bool) {
+    /// Moves the newest row that may be sent into an empty batch. It is the least likely to be one of a run of bad rows.
+    func fill(probe delivery: Delivery, from destination: Destination) {
+        guard let lane = destination.ready.last else { return }
+        guard !isOrdered else { return move(from: lane, to: delivery, maxRows: 1) }
         edit(lane) {
-            while divertFirstRows(of: lane), var row = lane.rows.first, takes(row) {
+            let row = lane.rows.removeLast()
+            lane.bytes -= row.frame.length
+            delivery.append(row)
+        }
+    }
+
+    @inline(__always)
+    private func move(from lane: Lane, to delivery: Delivery, maxRows: Int = .max) {
+        edit(lane) {
+            while delivery.rows.count < maxRows, divertFirstRows(of: lane), var row = lane.rows.first,
+                delivery.takes(row, limits)
+            {
                 lane.rows.removeFirst()
                 row.isDiverted = lane.isSide
                 delivery.append(row)
@@ -227,39 +235,8 @@ final class RowLanes {
         }
     }
 
-    func lanes(of delivery: Delivery) -> [Lane] {
-        isOrdered ? Set(delivery.rows.map(key(of:))).sorted().compactMap { lanes[$0] } : []
-    }
-
-    /// Adds the next rows of a batch's lanes to it, as far as it has room.
-    func extend(_ delivery: Delivery) {
-        for lane in lanes(of: delivery) {
-            move(from: lane, to: delivery) { _ in delivery.hasRoomForEvidence(limits) }
-        }
-    }
-
-    /// Has the batch listed in ``woken`` as soon as ``extend(_:)`` may add a row to it.
-    func watch(_ delivery: Delivery) {
-        guard delivery.hasRoomForEvidence(limits) else { return }
-        let lanes = lanes(of: delivery)
-        guard lanes.allSatisfy({ $0.oldest == nil }) else { return woken.append(delivery) }
-        for lane in lanes { lane.watcher = delivery }
-    }
-
-    /// Ends a row out of turn, unless it has left its lane's memory.
-    /// - Parameters:
-    ///   - copy: of the row.
-    ///   - end: passes the row to the ledger.
-    func end(_ copy: QueuedRow, _ end: (QueuedRow) -> Void) {
-        guard let lane = lanes[key(of: copy)], let index = lane.rows.firstIndex(where: { $0.frame.id == copy.frame.id })
-        else { return }
-        edit(lane) {
-            let row = lane.rows.remove(at: index)
-            lane.bytes -= row.frame.length
-            end(row)
-            ledger.release(row.frame)
-        }
-    }
+    /// The lane that a row of a batch holds up.
+    func lane(behind row: QueuedRow) -> Lane? { isOrdered ? lanes[key(of: row)] : nil }
 
     /// Lets the lanes of these rows give again, unless they have a row among the others. The frames must still be valid.
     func release(_ rows: [QueuedRow], except others: [QueuedRow] = []) {
@@ -269,7 +246,7 @@ final class RowLanes {
         for row in rows {
             let key = key(of: row)
             guard exchange(&previous, with: key) != key, !held.contains(key), let lane = lanes[key] else { continue }
-            lane.watcher = nil
+            lane.triedRows = 0
             edit(lane) { lane.isHeld = false }
         }
     }
@@ -336,7 +313,9 @@ final class RowLanes {
         for lane in lanes.values.filter({ $0.bytes > share && $0.rows.count > 1 }).sorted(by: { $0.key < $1.key }) {
             edit(lane) {
                 var rows: [QueuedRow] = []
-                while lane.rows.count > 1, lane.bytes > share, let row = lane.rows.last, Self.isDeferrable(row.frame) {
+                while lane.rows.count > max(1, lane.triedRows), lane.bytes > share, let row = lane.rows.last,
+                    Self.isDeferrable(row.frame)
+                {
                     rows.append(lane.rows.removeLast())
                     lane.bytes -= row.frame.length
                 }

@@ -51,6 +51,10 @@ package struct RetrySettings: Sendable {
     package var maxAttempts: Int?
     /// A row becomes a dead letter when it has failed so often while its destination took other rows. Nil for never.
     package var skipAfter: Int?
+    /// A row becomes a dead letter when it has failed for so long while other rows were accepted. Nil for never.
+    package var rowTimeout: Duration? = .seconds(900)
+    /// False if the user's `max_attempts` or `on_status` decides instead, wherever a failure uses an attempt.
+    package var timesOutRetriedRows = true
     package var respectsRetryAfter = true
     package var maxRetryAfter: Duration = .seconds(3600)
 
@@ -126,8 +130,8 @@ package struct WorkerSettings: Sendable {
     package var stream: @Sendable (RowFrame) -> UInt64 = { stableHash($0.target) }
     /// Whether a batch is one request: its rows have one destination, and it keeps its id across a restart.
     package var batchesAreRequests = false
-    /// Whether a batch that keeps failing is halved, to find a row at fault.
-    package var splitsFailingBatches = false
+    /// Whether a single row may cause a failure, so that the ``RowJudge`` searches for it.
+    package var judgesRows = false
     /// Whether many rows with ``RowRemark/unaffected`` raise an alarm.
     package var reportsUnaffectedRows = false
     /// Whether rows that are older than ``maxAge`` become dead letters, as failed rows do. Otherwise they are dropped.

@@ -49,7 +49,7 @@ struct ReceiverMonitor {
     mutating func note(
         _ verdict: Verdict, _ report: DeliveryScheduler.Report, hasDestinations: Bool, _ now: Int64, _ logger: Logger
     ) {
-        if report.hasDelivered && verdict.fault != nil || report.isOwnFault && verdict.fault == .undecided {
+        if report.hasDelivered && verdict.fault != nil {
             note(.delivered, DeliveryScheduler.Report(), hasDestinations: hasDestinations, now, logger)
         }
         guard !report.isOwnFault else { return }
@@ -79,13 +79,10 @@ struct ReceiverMonitor {
             failures.add(now)
             guard failures.lasts(0) || report.isBreakerOpen || isSlow, !othersWork else { return }
             set(.disconnected(reason: reason), logger)
-        case .paused(let reason, _, .undecided):
+        case .paused(let reason, _, let fault) where fault.namesRequest:
             failures.add(now)
-            guard failures.lasts(Self.minDoubt) || report.isBreakerOpen || isSlow else { return }
-            pause(reason + Self.undecidedNote, logger)
-        case .paused(let reason, _, .declined):
-            failures.add(now)
-            if failures.lasts(Self.minDoubt), !othersWork { pause(reason, logger) }
+            guard failures.lasts(Self.minDoubt) || isSlow, !othersWork else { return }
+            pause(reason + (fault.isRefusal ? Self.undecidedNote : ""), logger)
         case .paused(let reason, _, _):
             failures.add(now)
             if !othersWork { pause(reason, logger) }
@@ -122,7 +119,7 @@ struct ReceiverMonitor {
                 stuck.append(delivery)
             } else if scheduler.destinations.areSeveral, let since = destination.failure?.since,
                 !destination.breaker.isClosed
-                    || max(destination.breaker.failures, destination.declines.failures) >= 3
+                    || destination.breaker.failures >= 3
                         && now - since >= 5 * .second
             {
                 failing[destination.key] = failing[destination.key] ?? delivery
@@ -141,11 +138,10 @@ struct ReceiverMonitor {
     private static func problem(stuck: [Delivery]) -> QueueHealth.Problem? {
         guard let first = stuck.first else { return nil }
         let effect =
-            switch first.history.wait {
-            case .failure, .declined: " while others are delivered, and later rows of the same order key wait"
-            case .obstacle: ", and later rows of the same order key and target wait"
-            case .evidence: "; a row that fails again after the receiver has taken another becomes a dead letter"
-            }
+            first.record.isObstructed
+            ? ", and later rows of the same order key and target wait"
+            : (first.record.strikes > 0 ? " while others are delivered" : "")
+                + ", and later rows of the same order key wait"
         return QueueHealth.Problem(
             Alarms.actions.rowStuck,
             (
@@ -164,6 +160,6 @@ struct ReceiverMonitor {
     }
 
     private static func reason(of delivery: Delivery) -> String {
-        delivery.history.reason ?? "no reason"
+        delivery.record.verdict?.reason ?? "no reason"
     }
 }

@@ -1,0 +1,52 @@
+/// What the ``RowJudge`` knows about the failures of one batch. Times are monotonic nanoseconds.
+struct FailureRecord {
+    /// The verdict of the last failure.
+    private(set) var verdict: Verdict?
+    /// Its fault; nil for an obstruction.
+    private(set) var fault: Verdict.Fault?
+    private(set) var failures = 0
+    private(set) var firstFailure = Int64.max
+    /// The batch is a half of one that has failed.
+    let isPart: Bool
+    /// An attempt may have stored the rows without a response that says so.
+    var mayBeStored = false
+    /// The failures that count towards `retry.max_attempts`.
+    var attempts = 0
+    /// The number of delays so far, which sets the length of the next.
+    var delays = 0
+    var strikes = 0
+    /// An accepted request that begins from this time on makes the next failure a strike.
+    var evidenceSince = Int64.max
+    /// The time between the strikes.
+    var suspectTime: Int64 = 0
+    /// The key's later rows that have had a trial, and how many may have one in the current round.
+    var triedRows = 0
+    var maxTriedRows = 0
+    var nextRound = Int64.min
+
+    init(isPart: Bool = false) { self.isPart = isPart }
+
+    var isObstructed: Bool { verdict != nil && fault == nil }
+    var isPaused: Bool { verdict?.isPause == true }
+    /// Whether the rows may have caused the last failure.
+    var mayBeAtFault: Bool { fault?.mayBeCausedByRows ?? isObstructed }
+
+    mutating func note(_ verdict: Verdict, _ now: Int64) {
+        // Only the first lost connection is retried at once, since the rows themselves may end each one.
+        let next = verdict.fault == .staleConnection && fault == .staleConnection ? .noResponse : verdict.fault
+        // One strike decides about these faults, so it has to follow a failure of the same kind.
+        if failures == 0 || next != fault && (next == .denied || next?.namesContent == true) { forgetEvidence(now) }
+        (self.verdict, fault) = (verdict, next)
+        failures += 1
+        firstFailure = min(firstFailure, now)
+        if next == .receiver || next == .noResponse || next == .staleConnection { mayBeStored = true }
+    }
+
+    mutating func forgetEvidence(_ now: Int64) { (strikes, suspectTime, evidenceSince) = (0, 0, now) }
+
+    /// Whether the rows keep failing, and an outage does not explain that.
+    func isStuck(rows: Int, _ now: Int64) -> Bool {
+        guard failures > 0, now - firstFailure >= 5 * .second else { return false }
+        return isObstructed || rows == 1 && (fault?.isRefusal == true || strikes > 0 && failures >= 5)
+    }
+}

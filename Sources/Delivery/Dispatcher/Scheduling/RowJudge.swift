@@ -1,0 +1,249 @@
+import RuleEngine
+
+/// Decides whether a failure is the fault of its rows or of the receiver, and what happens to the rows next. It is pure: times
+/// are parameters, in monotonic nanoseconds. [ADR-0078]
+///
+/// A *strike* is a failure of a row although the receiver has accepted another request since the row's previous strike, or since
+/// its first failure. A broken instance causes a few strikes by chance, so a row fails only when they have gone on for
+/// `retry.row_timeout`. If order holds back all rows that could be accepted, the next row of the key is sent once, as a *trial*.
+struct RowJudge {
+    /// The rows that have failed, and what else is queued.
+    struct Situation {
+        let count: Int
+        /// The key that the rows hold up; nil if their failure says nothing about other rows.
+        let key: UInt64?
+        let queuedAt: Int64
+        /// When the latest request began that the rows' own destination has accepted.
+        let destinationAcceptedAt: Int64
+        /// Whether rows of other keys are ready to be sent.
+        let hasOtherRows: Bool
+        /// The rows that wait behind them, as far as they are in memory.
+        let laterRows: Int
+        let isNextRowForDestination: Bool
+    }
+
+    enum Step: Equatable {
+        /// The rows become dead letters. The cause is nil if the last response names it.
+        case fail(cause: String?)
+        /// The row becomes a dead letter, and so do the rows that have failed in its trials.
+        case failWithTriedRows
+        case halve
+        case tryNextRow
+        case retry(after: Int64)
+        /// The circuit breaker times the next attempt.
+        case pause
+    }
+
+    struct Ruling {
+        var step: Step
+        var blame: Blame
+        /// The retry is due as soon as the receiver accepts any request.
+        var awaitsAcceptance = false
+    }
+
+    /// What a failure says about the receiver.
+    enum Blame {
+        /// It says nothing, because the rows are the likely cause.
+        case rows
+        /// Rows that had failed before have failed again, which says nothing about new rows.
+        case rowsOrReceiver
+        case receiver
+    }
+
+    /// The trials for rows with an error about their content, between two accepted requests.
+    private static let contentTrials = 32
+    private static let maxTrialsPerRound = 1024
+    /// So many rows in a row may fail as invalid without evidence. More suggest that the server refuses everything.
+    private static let maxUnproven = 8
+    /// For this time, an accepted request shows that the receiver works.
+    private static let acceptanceLifetime: Int64 = 60 * .second
+    /// Beyond this number, the keys are forgotten, and their rows wait for the whole timeout again.
+    private static let maxFailedKeys = 1 << 16
+
+    private let settings: WorkerSettings
+    private var random: RandomSource
+    /// When the latest accepted request began, at any destination.
+    private var acceptedAt = Int64.min
+    /// When a row was last accepted that had met `retry_when`, as happens when throttling ends.
+    private var recoveredAt = Int64.min
+    /// The different rows that have failed alone since the last accepted request.
+    private var failingRows = 0
+    private var contentTrialsLeft = RowJudge.contentTrials
+    /// No key begins a round of trials before this time, unless a request is accepted.
+    private var nextRound = Int64.min
+    /// For each key, the number of rows that were found at fault since its last accepted one.
+    private var failedKeys: [UInt64: Int] = [:]
+
+    init(_ settings: WorkerSettings, random: RandomSource) {
+        self.settings = settings
+        self.random = random
+    }
+
+    /// - Parameter keys: those of the accepted rows.
+    mutating func noteAccepted(_ record: FailureRecord, keys: some Sequence<UInt64>, startedAt: Int64) {
+        acceptedAt = max(acceptedAt, startedAt)
+        if record.fault == .declined { recoveredAt = acceptedAt }
+        (failingRows, contentTrialsLeft, nextRound) = (0, Self.contentTrials, .min)
+        if !failedKeys.isEmpty { for key in keys { failedKeys[key] = nil } }
+    }
+
+    /// Adds a failed attempt to the rows' record.
+    mutating func rule(on verdict: Verdict, of rows: Situation, _ record: inout FailureRecord, _ now: Int64) -> Ruling {
+        assert(rows.count > 0 && verdict != .delivered, "A failure has rows, and they have not arrived.")
+        if case .permanent = verdict {
+            return rows.count > 1
+                ? Ruling(step: .halve, blame: .rows) : Ruling(step: .fail(cause: nil), blame: .receiver)
+        }
+        record.note(verdict, now)
+        let timeout = timeout(for: rows, record)
+        let isStrike = noteEvidence(rows, &record, timeout: timeout, now)
+        let isSuspect = record.strikes > 0 && record.mayBeAtFault
+        if !verdict.isPause || isSuspect && record.fault != .declined { record.attempts += 1 }
+        let isLastAttempt = record.attempts >= settings.retry.maxAttempts ?? .max
+        if rows.count > 1, settings.judgesRows, let step = search(record, isLastAttempt, timeout: timeout, now) {
+            return Ruling(step: step, blame: .rows)
+        }
+        if record.failures == 1, timeout > 0 { failingRows += 1 }
+        let isOwn =
+            isSuspect && now - Self.acceptanceLifetime < acceptedAt || timeout == 0 || record.fault == .staleConnection
+        let blame: Blame = isOwn ? .rows : record.failures > 1 && record.mayBeAtFault ? .rowsOrReceiver : .receiver
+        if rows.count == 1 || record.isObstructed, record.strikes >= settings.retry.skipAfter ?? .max {
+            return Ruling(step: .fail(cause: RowFailure.skippedCause), blame: blame)
+        }
+        if isLastAttempt { return Ruling(step: .fail(cause: RowFailure.maxAttemptsCause), blame: blame) }
+        if rows.count == 1, isProven(rows, record, isStrike: isStrike, timeout: timeout) {
+            assert(acceptedAt > .min, "Only an accepted request is evidence against a row.")
+            if failedKeys.count >= Self.maxFailedKeys { failedKeys = [:] }
+            if let key = rows.key { failedKeys[key, default: 0] += 1 }
+            return Ruling(step: .fail(cause: nil), blame: .rows)
+        }
+        if rows.count == 1, timeout > 0 { beginRoundIfDue(rows, &record, timeout: timeout, now) }
+        return trial(rows, &record) ?? retry(&record, blame, isStrike: isStrike, timeout: timeout)
+    }
+
+    /// Rules on a trial that has not shown that the receiver accepts rows.
+    mutating func rule(onTrial verdict: Verdict, of rows: Situation, _ record: inout FailureRecord, _ now: Int64)
+        -> Ruling
+    {
+        assert(rows.count == 1 && record.failures > 0, "A trial follows the failure of a single row.")
+        let timeout = timeout(for: rows, record)
+        guard verdict.concernsRows else { return retry(&record, .receiver, isStrike: false, timeout: timeout) }
+        record.triedRows += 1
+        failingRows += 1
+        return trial(rows, &record) ?? retry(&record, .rowsOrReceiver, isStrike: false, timeout: timeout)
+    }
+
+    // MARK: Evidence
+
+    /// The time of strikes after which a row fails; `.max` if it never does. It shrinks while a key's rows fail one after another.
+    private func timeout(for rows: Situation, _ record: FailureRecord) -> Int64 {
+        guard settings.judgesRows, record.mayBeAtFault, !record.isObstructed,
+            record.isPaused || settings.retry.timesOutRetriedRows,
+            let timeout = settings.retry.rowTimeout?.nanoseconds
+        else { return .max }
+        switch rows.key.flatMap({ failedKeys[$0] }) {
+        case nil: return timeout
+        case 1: return timeout / 3
+        default: return 0
+        }
+    }
+
+    private func acceptedAt(for rows: Situation, _ record: FailureRecord) -> Int64 {
+        record.fault?.namesRequest ?? true ? acceptedAt : rows.destinationAcceptedAt
+    }
+
+    /// - Returns: whether the failure is a strike.
+    private func noteEvidence(_ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64) -> Bool {
+        if record.fault == .declined, recoveredAt >= record.evidenceSince { record.forgetEvidence(now) }
+        guard record.mayBeAtFault, record.evidenceSince < now, acceptedAt(for: rows, record) >= record.evidenceSince
+        else { return false }
+        if record.strikes > 0 {
+            // An outage between two strikes must not use up the timeout.
+            record.suspectTime += min(now - record.evidenceSince, timeout / 2)
+        } else if settings.retry.maxAttempts == nil {
+            // An outage has ended, so the row gets as many chances within the timeout as a new one.
+            record.delays = min(record.delays, 1)
+        }
+        record.strikes += 1
+        record.evidenceSince = now
+        return true
+    }
+
+    private func isProven(_ rows: Situation, _ record: FailureRecord, isStrike: Bool, timeout: Int64) -> Bool {
+        if isStrike, record.fault?.namesContent == true { return true }
+        guard timeout == 0 else { return isStrike && record.suspectTime >= timeout }
+        return failingRows == 0 && acceptedAt(for: rows, record) >= rows.queuedAt
+    }
+
+    // MARK: Batches
+
+    /// - Returns: the next step of the search for a batch's bad rows; nil if the batch is retried whole.
+    private func search(_ record: FailureRecord, _ isLastAttempt: Bool, timeout: Int64, _ now: Int64) -> Step? {
+        guard let fault = record.fault, fault.mayBeCausedByRows else { return nil }
+        // A receiver recognises a batch that it has stored by its idempotency key, but it would not recognise the halves.
+        guard fault.namesRequest, !record.mayBeStored else {
+            let isProven = record.strikes >= (record.isPart || isLastAttempt || fault == .denied ? 1 : 2)
+            let isSuspect = isProven || record.isPart && fault != .denied || now - record.firstFailure >= timeout
+            return isSuspect ? .halve : nil
+        }
+        // The repetition ends a batch that was stored in spite of the error.
+        let repeats = fault == .processing && record.failures == 1 && !record.isPart && !isLastAttempt
+        return repeats ? .retry(after: 0) : .halve
+    }
+
+    // MARK: Trials
+
+    /// If the receiver recovers during a round, the round's rows fail. So the pauses double while nothing is accepted, and
+    /// failures that may be slow, such as timeouts, get only one trial in each round.
+    private mutating func beginRoundIfDue(
+        _ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64
+    ) {
+        let isAnswer = record.fault?.namesRequest == true
+        guard now - record.evidenceSince >= timeout, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
+            isAnswer || rows.isNextRowForDestination
+        else { return }
+        let before = max(record.maxTriedRows, record.triedRows)
+        record.maxTriedRows = isAnswer ? min(max(1, 2 * before), Self.maxTrialsPerRound) : 1
+        record.triedRows = 0
+        nextRound = now + (now - record.evidenceSince)
+        record.nextRound = nextRound
+    }
+
+    /// - Returns: nil if the rows are to wait for a retry.
+    private mutating func trial(_ rows: Situation, _ record: inout FailureRecord) -> Ruling? {
+        guard rows.count == 1, record.mayBeAtFault else { return nil }
+        let hasUntriedRow = record.triedRows < rows.laterRows
+        if hasUntriedRow, record.triedRows < record.maxTriedRows { return Ruling(step: .tryNextRow, blame: .rows) }
+        guard record.fault?.namesContent == true, !rows.hasOtherRows else { return nil }
+        if hasUntriedRow, contentTrialsLeft > 0 {
+            contentTrialsLeft -= 1
+            return Ruling(step: .tryNextRow, blame: .rows)
+        }
+        let failsUnproven = record.fault == .invalid && failingRows <= Self.maxUnproven
+        return failsUnproven ? Ruling(step: .failWithTriedRows, blame: .rows) : nil
+    }
+
+    // MARK: Pacing
+
+    private mutating func retry(_ record: inout FailureRecord, _ blame: Blame, isStrike: Bool, timeout: Int64) -> Ruling
+    {
+        if record.fault == .staleConnection { return Ruling(step: .retry(after: 0), blame: blame) }
+        let isAnswer = record.fault?.namesRequest == true
+        let isSuspect = record.strikes > 0 && record.mayBeAtFault
+        if record.isPaused, !isSuspect, !isAnswer { return Ruling(step: .pause, blame: blame) }
+        record.delays += 1
+        var delay = settings.retry.delay(afterAttempt: record.delays, using: &random)
+        // A repair is noticed as soon as by the breaker's probes, unless that would use up limited attempts.
+        let hasFreeAttempts = record.isPaused && !isSuspect || settings.retry.maxAttempts == nil
+        if hasFreeAttempts, record.isObstructed || record.isPaused && !isSuspect {
+            delay = min(delay, max(settings.breaker.openFor, settings.retry.initial).nanoseconds)
+        }
+        if isSuspect, timeout > 0 {
+            delay = min(delay, timeout / 4, isStrike ? max(timeout - record.suspectTime, timeout / 100) : .max)
+        }
+        // The rows may have failed in an outage, whose end they should not miss.
+        let mayBeOutage =
+            isAnswer && hasFreeAttempts && acceptedAt < record.firstFailure && (record.isPaused || record.failures > 1)
+        return Ruling(step: .retry(after: delay), blame: blame, awaitsAcceptance: mayBeOutage || timeout == 0)
+    }
+}
