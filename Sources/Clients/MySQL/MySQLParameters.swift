@@ -63,6 +63,8 @@ package struct MySQLParameters: Sendable {
         "_\(characterSet) X'\([UInt8](bytes).hexadecimal)'"
     }
 
+    func types(of range: Range<Int>) -> [UInt32] { entries[range].map(\.type) }
+
     /// Notes the types of the values that are not NULL.
     /// - Returns: false if one differs from the type that was noted at its position.
     func noteTypes(of range: Range<Int>, in known: inout [UInt32?]) -> Bool {

@@ -15,7 +15,8 @@ package struct MySQLResults {
     /// Nil once the text has been sent.
     private var sql: String?
 
-    init(of sql: String, _ handle: MySQLHandle) {
+    /// - Parameter sql: nil for the answer to a request that has been sent.
+    init(of sql: String?, _ handle: MySQLHandle) {
         self.sql = sql
         self.handle = handle
     }
@@ -23,6 +24,20 @@ package struct MySQLResults {
     /// - Parameter keepsRows: otherwise a result with rows is read, and seems empty.
     package mutating func next(keepsRows: Bool = false) throws(MySQLError) -> Result {
         try readHeader()
+        return try readBody(keepsRows: keepsRows)
+    }
+
+    /// The only result of the oldest request that is unanswered.
+    func answer() throws(MySQLError) -> Result {
+        var failed: my_bool = 0
+        handle.complete(mysql_read_query_result_start(&failed, handle.pointer)) {
+            mysql_read_query_result_cont(&failed, handle.pointer, $0)
+        }
+        guard failed == 0 else { throw failure }
+        return try readBody(keepsRows: true)
+    }
+
+    private func readBody(keepsRows: Bool) throws(MySQLError) -> Result {
         let pointer = handle.pointer
         var result = Result()
         if mysql_field_count(pointer) > 0 {

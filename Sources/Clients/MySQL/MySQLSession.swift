@@ -48,7 +48,9 @@ package final class MySQLSession {
     }
 
     /// Between statements, the server sends only the end of the connection.
-    package var isClosedByServer: Bool {
+    package var isClosedByServer: Bool { isReadable }
+
+    package var isReadable: Bool {
         var socket = pollfd(fd: handle.descriptor, events: Int16(POLLIN), revents: 0)
         return socket.fd < 0 || poll(&socket, 1, 0) > 0
     }
@@ -89,6 +91,20 @@ package final class MySQLSession {
     /// - Parameter sql: it is sent when the first result is read.
     package func results(of sql: String) -> MySQLResults { MySQLResults(of: sql, handle) }
 
+    /// Runs one statement without waiting for its answer, which is for ``nextAnswer()``.
+    package func send(_ sql: String) throws(MySQLError) {
+        var failed: Int32 = 0
+        sql.withCString {
+            handle.complete(mysql_send_query_start(&failed, handle.pointer, $0, UInt(sql.utf8.count))) {
+                mysql_send_query_cont(&failed, handle.pointer, $0)
+            }
+        }
+        guard failed == 0 else { throw handle.error }
+    }
+
+    /// Of the oldest statement that is unanswered. Until all are answered, the session can only send.
+    package func nextAnswer() throws(MySQLError) -> MySQLResults.Result { try MySQLResults(of: nil, handle).answer() }
+
     /// Lets the text of ``results(of:)`` have several statements.
     package func allowSeveralStatements() throws(MySQLError) {
         let pointer = handle.pointer
@@ -123,6 +139,23 @@ package final class MySQLSession {
         return usable
     }
 
+    /// A statement for each range of values, all valid at once. Nil if that takes too many, for the reasons of
+    /// ``mustPrepareAgain(_:for:_:types:)``.
+    package func prepare(_ sql: String, forEach ranges: [Range<Int>], of values: MySQLParameters) throws(MySQLError)
+        -> [MySQLStatement]?
+    {
+        guard !isMariaDB else { return Array(repeating: try prepare(sql), count: ranges.count) }
+        let texts = ranges.map { "\(sql)\n/* \(values.types(of: $0)) */" }
+        guard Set(texts).count <= Self.maxStatements, !keepsExpression(of: sql) else { return nil }
+        return try texts.map { text throws(MySQLError) in try prepare(text) }
+    }
+
+    private var isMariaDB: Bool { variables["max_statement_time"] != nil }
+
+    private func keepsExpression(of sql: String) -> Bool {
+        variables["version"]?.hasPrefix("5.") == true && sql.lowercased().contains("uuid")
+    }
+
     /// MySQL, unlike MariaDB, keeps a parameter's type from an earlier execution: after a number, it would read the text `007`
     /// as 7. MySQL 5 also keeps the value of an expression such as `REPLACE(UUID(), '-', '')`.
     /// - Parameter types: of the values that the statement has run with. These are added, or replace them.
@@ -131,10 +164,8 @@ package final class MySQLSession {
     )
         -> Bool
     {
-        guard variables["max_statement_time"] == nil else { return false }
-        guard !values.noteTypes(of: range, in: &types) else {
-            return variables["version"]?.hasPrefix("5.") == true && sql.lowercased().contains("uuid")
-        }
+        guard !isMariaDB else { return false }
+        guard !values.noteTypes(of: range, in: &types) else { return keepsExpression(of: sql) }
         types = types.map { _ in nil }
         return values.noteTypes(of: range, in: &types)
     }

@@ -52,10 +52,23 @@ package final class MySQLStatement {
         try execute(values, range, into: nil)
     }
 
+    /// Runs it without waiting for its answer, which is for ``MySQLSession/nextAnswer()``. It must not return rows.
+    package func send(_ values: MySQLParameters, _ range: Range<Int>) throws(MySQLError) {
+        var (on, off): (my_bool, my_bool) = (1, 0)
+        mysql_options(handle.pointer, MARIADB_OPT_SKIP_READ_RESPONSE, &on)
+        defer { mysql_options(handle.pointer, MARIADB_OPT_SKIP_READ_RESPONSE, &off) }
+        try request(values, range)
+    }
+
     /// - Parameter result: gets the first result.
     func execute(_ values: MySQLParameters, _ range: Range<Int>, into result: MySQLResult?) throws(MySQLError)
         -> Outcome
     {
+        try request(values, range)
+        return try readResults(into: result)
+    }
+
+    private func request(_ values: MySQLParameters, _ range: Range<Int>) throws(MySQLError) {
         guard range.count == binds.count else {
             throw MySQLError(
                 .statement, "the server finds \(binds.count) parameters in a statement with \(range.count)")
@@ -73,7 +86,6 @@ package final class MySQLStatement {
             }
         }
         guard failed == 0 else { throw failure() }
-        return try readResults(into: result)
     }
 
     /// A procedure has several results, and then a status.

@@ -29,7 +29,11 @@ package final class PostgreSQLPipeline {
     }
 
     /// What the owner expects as the next result.
-    package enum Expectation { case completion, rows, description }
+    package enum Expectation {
+        case completion, rows, description
+        /// A ``sync()`` within an explicit transaction. It only ends the skipping after an error, and counts as completed.
+        case innerSync
+    }
 
     /// The values of one execution. They are borrowed.
     package struct Parameters {
@@ -132,7 +136,7 @@ package final class PostgreSQLPipeline {
         switch PQresultStatus(result) {
         case PGRES_COMMAND_OK, PGRES_TUPLES_OK:
             switch expected {
-            case .completion: return .completed(Self.effect(result))
+            case .completion, .innerSync: return .completed(Self.effect(result))
             case .description: return .description((0..<PQnparams(result)).map { PQparamtype(result, $0) })
             case .rows:
                 return .rows(
@@ -145,6 +149,7 @@ package final class PostgreSQLPipeline {
             let error = PostgreSQLError(result: result, of: handle)
             guard error.kind != .connection else { throw error }
             return .failed(error)
+        case PGRES_PIPELINE_SYNC where expected == .innerSync: return .completed(.unknown)
         case PGRES_PIPELINE_SYNC:
             let status = PQtransactionStatus(handle)
             guard status == PQTRANS_IDLE || status == PQTRANS_INERROR else {

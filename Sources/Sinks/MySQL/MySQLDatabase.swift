@@ -20,6 +20,8 @@ final class MySQLDatabase {
     final class History: Sendable {
         /// The catalog has promised more than a rollback did, as when a trigger writes to a table without transactions.
         let hasFailedRollback = Atomic(false)
+        /// The monotonic milliseconds before which no statements are pipelined.
+        let pipelinesAfter = Atomic(Int64.min)
     }
 
     /// A connection as the server lists it. The id alone may be another's after a restart or a failover.
@@ -31,7 +33,8 @@ final class MySQLDatabase {
 
     enum Result {
         case stored(isUnaffected: Bool)
-        /// Of several rows, some may be unaffected or changed. With many of them, a search would take too long.
+        /// Of several rows, some may be unaffected or changed. With many of them, a search would take too long. It is also the
+        /// result of a pipelined row that has to run again, as for its warnings.
         case unclear(areMany: Bool)
         case refused(MySQLRefusal)
     }
@@ -45,6 +48,11 @@ final class MySQLDatabase {
     private static let knowledgeLifetime: Int64 = 2000
     /// The warnings that the server is to keep of a statement. It is MariaDB's default.
     private static let minWarnings = 64
+    /// The pipelined rows that may fail after a wait, before the connection is dropped to stop the server.
+    private static let maxSlowFailures = 2
+    /// The milliseconds without pipelining after it has lost a connection, by such waits or by a proxy that mishandles it.
+    private static let pipeliningPause: Int64 = 60_000
+    private static let readOnlyQuery = "SELECT @@read_only"
 
     let session: MySQLSession
     /// For a statement or its parameters, without the packet's header.
@@ -52,6 +60,8 @@ final class MySQLDatabase {
     private(set) var table = MySQLTable()
     /// Nil if the server does not list it.
     private(set) var process: Process?
+    /// The last shared transaction has skipped a row.
+    var expectsRefusals = false
     private let settings: Settings
     /// Milliseconds.
     private let tableLockWait: Int64
@@ -144,6 +154,54 @@ final class MySQLDatabase {
         return results
     }
 
+    var mayPipeline: Bool {
+        table.undoesStatements && !settings.statement.shape.ignores && !settings.statement.shape.hasReturning
+            && MonotonicClock.milliseconds >= settings.history.pipelinesAfter.load(ordering: .relaxed)
+    }
+
+    /// Runs a statement for each row, also after refusals, and does ``checkWritable()``, all in one round trip.
+    /// - Parameter progress: is called for each answer.
+    func pipeline(_ rows: Range<Int>, of job: MySQLJob, progress: () throws(MySQLError) -> Void) throws(MySQLError)
+        -> [Result]
+    {
+        let ranges = rows.map { job.parameters(of: $0..<$0 + 1) }
+        guard let statements = try session.prepare(sql(rows: 1), forEach: ranges, of: job.values) else {
+            return [.unclear(areMany: true)]
+        }
+        var executions: [MySQLExecution] = []
+        var slowFailures = 0
+        var start = MonotonicClock.milliseconds
+        func receive() throws(MySQLError) {
+            var execution = MySQLExecution()
+            do { execution.outcome = try session.nextAnswer().outcome } catch {
+                if error.kind == .timeout { slowFailures += 1 }
+                guard error.code != nil, slowFailures <= Self.maxSlowFailures else { throw error }
+                execution.error = (error, MonotonicClock.milliseconds - start)
+            }
+            executions.append(execution)
+            start = MonotonicClock.milliseconds
+            try progress()
+        }
+        do {
+            for (index, statement) in statements.enumerated() {
+                // The server stops reading while its answers are not read.
+                while executions.count < index, session.isReadable { try receive() }
+                try statement.send(job.values, ranges[index])
+            }
+            try session.send(Self.readOnlyQuery)
+            while executions.count < rows.count { try receive() }
+        } catch {
+            settings.history.pipelinesAfter.store(
+                MonotonicClock.milliseconds + Self.pipeliningPause, ordering: .relaxed)
+            throw error
+        }
+        do { try checkWritable(session.nextAnswer().rows) } catch { guard error.isLasting else { throw error } }
+        return try executions.map { execution throws(MySQLError) in
+            settings.isStrict && execution.outcome.warningCount > 0
+                ? .unclear(areMany: true) : try result(of: execution, rows: 1)
+        }
+    }
+
     private func result(of execution: MySQLExecution, rows: Int) throws(MySQLError) -> Result {
         if let (error, duration) = execution.error { return .refused(try refusal(error, after: duration)) }
         let shape = settings.statement.shape
@@ -202,10 +260,11 @@ final class MySQLDatabase {
 
     /// The server would let an administrator write to a primary that has been demoted.
     func checkWritable() throws(MySQLError) {
-        guard !settings.statement.shape.isQuery,
-            let mode = try session.runIfAllowed("SELECT @@read_only")?.first?.first,
-            mode != "0", mode != "OFF"
-        else { return }
+        if !settings.statement.shape.isQuery { try checkWritable(session.runIfAllowed(Self.readOnlyQuery)) }
+    }
+
+    private func checkWritable(_ answer: [[String]]?) throws(MySQLError) {
+        guard let mode = answer?.first?.first, mode != "0", mode != "OFF" else { return }
         throw MySQLError(.connection, "the server at \(settings.server.address) is read-only")
     }
 

@@ -6,15 +6,15 @@ import RuleEngine
 /// A copy of a transfer's rows as typed parameters, which outlives the transfer if that is cut off.
 struct MySQLJob: Sendable {
     let rowCount: Int
-    /// See ``Transfer/isTrial``.
-    let isTrial: Bool
+    /// Its rows are valid only while the job's report is open.
+    let transfer: Transfer
     private(set) var values: MySQLParameters
     private let width: Int
 
     /// - Parameter width: the statement's parameters.
     init(_ transfer: Transfer, width: Int) {
         rowCount = transfer.rows.count
-        isTrial = transfer.isTrial
+        self.transfer = transfer
         self.width = width
         // A number may take more room than its digits.
         values = MySQLParameters(capacity: rowCount * width, bytes: transfer.bytes + 16 * rowCount * width)

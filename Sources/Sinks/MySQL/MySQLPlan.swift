@@ -10,6 +10,8 @@ struct MySQLPlan {
 
     /// Consecutive, from row 0 on.
     private(set) var statements: [Range<Int>] = []
+    /// Its statements have one row each, and are sent without waiting for the answers.
+    var skipsRefusals = false
     private let maxRows: Int
     private let fits: (Range<Int>) -> Bool
     private var revisions = 0

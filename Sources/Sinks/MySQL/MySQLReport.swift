@@ -7,9 +7,12 @@ import RowQueue
 ///
 /// `@unchecked Sendable`: `monitor` guards the variables.
 final class MySQLReport: @unchecked Sendable {
+    /// Whether a stored row has affected nothing, or why the row was skipped.
+    typealias RowResult = Result<Bool, ServerError>
+
     enum End {
         case finished
-        /// Of the row after the confirmed ones.
+        /// Of the row after those with results.
         case refused(MySQLRefusal)
         case failed(MySQLError, wasConnected: Bool)
     }
@@ -19,8 +22,8 @@ final class MySQLReport: @unchecked Sendable {
         var table = MySQLTable()
         /// Of the last connection that may have sent rows.
         var process: MySQLDatabase.Process?
-        /// For each committed row of the job, from the first on: whether it has affected nothing.
-        var confirmed: [Bool] = []
+        /// Of the job's committed transactions, from the first row on.
+        var results: [RowResult] = []
         var end: End?
         /// The job may end without its other rows.
         var isInterrupted = false
@@ -51,15 +54,15 @@ final class MySQLReport: @unchecked Sendable {
         }
     }
 
-    /// See ``State/confirmed``.
-    var confirmed: [Bool] { monitor.withLock { state.confirmed } }
+    /// See ``State/results``.
+    var results: [RowResult] { monitor.withLock { state.results } }
 
     /// Takes the job's results so far.
     /// - Parameter closing: the worker sends nothing more, drops its connection and ends.
     func collect(closing: Bool) -> State {
         monitor.withLock {
             defer {
-                state.confirmed = []
+                state.results = []
                 state.end = nil
             }
             if closing {
@@ -105,9 +108,16 @@ final class MySQLReport: @unchecked Sendable {
         guard goesOn else { throw MySQLError(.connection, "the connection was closed") }
     }
 
-    func confirm(_ unaffected: [Bool]) {
+    /// Nil if no row after these may be stored.
+    func skippable(_ refusal: MySQLRefusal, of rows: Range<Int>, in job: MySQLJob, _ table: MySQLTable) -> ServerError?
+    {
+        let error = monitor.withLock { isClosed ? nil : MySQLErrors.judge(refusal, of: job.transfer.rows[rows], table) }
+        return error?.isSkippable == true ? error : nil
+    }
+
+    func confirm(_ results: [RowResult]) {
         update {
-            $0.confirmed += unaffected
+            $0.results += results
             $0.status.progress += 1
             $0.status.lastProblem = nil
         }

@@ -1,9 +1,11 @@
+import Buffers
 import MySQL
 
-/// Stores a job's rows in order, up to the first that is refused. Confined to the worker's thread.
+/// Stores a job's rows in order, up to the first refusal that it cannot skip. Confined to the worker's thread.
 ///
 /// The rows share one transaction if it can be rolled back. That is done after any statement that is not a plain success, and the
-/// transaction is repeated with smaller statements. So nothing depends on how much the server undoes by itself after an error.
+/// transaction is repeated with smaller statements. After a refusal that may be skipped, it is repeated with a pipelined
+/// statement for each row, and the next job begins that way.
 struct MySQLRun {
     let job: MySQLJob
     let statement: MySQLTemplate
@@ -25,40 +27,46 @@ struct MySQLRun {
     }
 
     private func runTogether(_ count: Int) throws(MySQLError) -> MySQLRefusal? {
-        var plan = makePlan(count)
+        var maySkip = count > 1 && database.mayPipeline
+        var plan = makePlan(count, skipsRefusals: maySkip && exchange(&database.expectsRefusals, with: false))
         var refusal: MySQLRefusal?
-        var unaffected: [Bool] = []
-        while let (index, problem, isCostly) = try execute(plan, unaffected: &unaffected) {
+        var results: [MySQLReport.RowResult] = []
+        while let (index, problem, isCostly) = try execute(plan, results: &results) {
             try database.rollBack()
             guard database.table.canRollBack else { return try runSeparately(count) }
-            if plan.statements[index].count > 1 {
+            let (rows, end) = (plan.statements[index], plan.statements.last?.upperBound ?? 0)
+            if plan.skipsRefusals { maySkip = false }
+            if maySkip, let problem, report.skippable(problem, of: rows, in: job, database.table) != nil {
+                plan = makePlan(end, skipsRefusals: true)
+            } else if plan.skipsRefusals, problem == nil {
+                plan = makePlan(end, skipsRefusals: false)
+            } else if rows.count > 1 {
                 plan.split(index, isCostly: isCostly)
             } else {
                 refusal = problem
                 plan.end(before: index)
             }
         }
-        guard !unaffected.isEmpty else { return refusal }
-        try database.checkWritable()
-        try finish(unaffected)
+        guard !results.isEmpty else { return refusal }
+        if !plan.skipsRefusals { try database.checkWritable() }
+        try finish(results)
         return refusal
     }
 
     /// Nothing that has run is repeated. A procedure could also roll back the rows before its own without a sign.
     private func runSeparately(_ count: Int) throws(MySQLError) -> MySQLRefusal? {
-        guard !job.isTrial else { throw MySQLError(.connection, "the table no longer has transactions") }
         var next = 0
         while next < count, next == 0 || !report.isInterrupted {
             try database.checkWritable()
             try report.beginStep(isCommit: false)
             let open = try database.executeEach(next..<count, of: job) { isUnaffected in
-                report.confirm([isUnaffected])
+                report.confirm([.success(isUnaffected)])
                 next += 1
             }
             switch open.first {
             case nil: break
             case .stored(let isUnaffected):
-                try finish([isUnaffected])
+                try finish([.success(isUnaffected)])
                 next += 1
             case .unclear: preconditionFailure("One row's result is its own.")
             case .refused(.warning(let warning, let isUndone)):
@@ -73,22 +81,34 @@ struct MySQLRun {
 
     /// - Returns: the first statement that is not a plain success, its refusal if it has one, and whether its rows are to run
     ///   one by one.
-    private func execute(_ plan: MySQLPlan, unaffected: inout [Bool]) throws(MySQLError) -> (Int, MySQLRefusal?, Bool)?
+    private func execute(_ plan: MySQLPlan, results: inout [MySQLReport.RowResult]) throws(MySQLError)
+        -> (Int, MySQLRefusal?, Bool)?
     {
-        unaffected.removeAll(keepingCapacity: true)
+        results.removeAll(keepingCapacity: true)
         var index = 0
         while index < plan.statements.count {
             try report.beginStep(isCommit: false)
             let rows = plan.statements[index]
-            let results =
-                rows.count > 1
-                ? [try database.execute(rows, of: job)]
-                : try database.executeEach(plan.singleRows(from: index), of: job)
-            for result in results {
-                switch result {
-                case .stored(let isUnaffected): unaffected += repeatElement(isUnaffected, count: rows.count)
+            let answers =
+                if plan.skipsRefusals {
+                    try database.pipeline(plan.statements.indices, of: job) { () throws(MySQLError) in
+                        try report.beginStep(isCommit: false)
+                    }
+                } else if rows.count > 1 {
+                    [try database.execute(rows, of: job)]
+                } else {
+                    try database.executeEach(plan.singleRows(from: index), of: job)
+                }
+            for answer in answers {
+                switch answer {
+                case .stored(let isUnaffected): results += repeatElement(.success(isUnaffected), count: rows.count)
                 case .unclear(let areMany): return (index, nil, areMany)
-                case .refused(let refusal): return (index, refusal, refusal.tookLong)
+                case .refused(let refusal):
+                    guard plan.skipsRefusals,
+                        let error = report.skippable(refusal, of: plan.statements[index], in: job, database.table)
+                    else { return (index, refusal, refusal.tookLong) }
+                    results.append(.failure(error))
+                    database.expectsRefusals = true
                 }
                 index += 1
             }
@@ -97,15 +117,17 @@ struct MySQLRun {
     }
 
     /// The commit is sent only after the last result, so a transaction that has timed out is rolled back.
-    private func finish(_ unaffected: [Bool]) throws(MySQLError) {
-        try report.beginStep(isCommit: !job.isTrial)
-        if job.isTrial { try database.rollBack() } else { try database.commit() }
-        report.confirm(unaffected)
+    private func finish(_ results: [MySQLReport.RowResult]) throws(MySQLError) {
+        try report.beginStep(isCommit: true)
+        try database.commit()
+        report.confirm(results)
     }
 
-    private func makePlan(_ count: Int) -> MySQLPlan {
-        guard let tuple = statement.shape.tuple, database.table.allowsSharing else {
-            return MySQLPlan(count: count, maxRows: 1) { _ in true }
+    private func makePlan(_ count: Int, skipsRefusals: Bool) -> MySQLPlan {
+        guard let tuple = statement.shape.tuple, database.table.allowsSharing, !skipsRefusals else {
+            var plan = MySQLPlan(count: count, maxRows: 1) { _ in true }
+            plan.skipsRefusals = skipsRefusals
+            return plan
         }
         let maxRows = min(MySQLPlan.maxRows, SQLScanner.maxParameters / max(1, statement.parameters.count))
         return MySQLPlan(count: count, maxRows: maxRows) { rows in

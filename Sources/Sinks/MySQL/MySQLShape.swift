@@ -40,6 +40,7 @@ struct MySQLShape: Sendable {
     private(set) var upsert: MySQLUpsert?
     /// The server turns errors into warnings.
     let ignores: Bool
+    let hasReturning: Bool
     /// In lower case; nil if the statement lists none.
     private(set) var columns: [String]?
     /// Of each expression in VALUES; nil if there are none.
@@ -56,6 +57,7 @@ struct MySQLShape: Sendable {
         isCall = verb == "call"
         isReplace = verb == "replace"
         ignores = options.contains { $0.word == "ignore" }
+        hasReturning = tokens.contains { $0.word.contains("returning") }
         guard ["insert", "replace", "update", "delete"].contains(verb) else { return }
         var rest = tokens[options.endIndex...]
         guard let first = rest.popFirst() else { return }

@@ -14,6 +14,8 @@ struct MySQLTable: Sendable {
 
     /// False also for a view and a procedure.
     var canRollBack = false
+    /// A refusal undoes only its statement. An engine without savepoints, such as NDB, ends the transaction.
+    private(set) var undoesStatements = false
     /// By name; nil if they are not known.
     private(set) var keys: [String: Key]?
 
@@ -38,9 +40,10 @@ struct MySQLTable: Sendable {
             """
         }
         let engine = try session.runIfAllowed(
-            "SELECT TRANSACTIONS FROM information_schema.ENGINES WHERE ENGINE = (\(catalog("ENGINE", "TABLES")) LIMIT 1)"
+            "SELECT TRANSACTIONS, SAVEPOINTS FROM information_schema.ENGINES WHERE ENGINE = (\(catalog("ENGINE", "TABLES")) LIMIT 1)"
         )
-        canRollBack = engine == [["YES"]]
+        canRollBack = engine?.first?.first == "YES"
+        undoesStatements = engine == [["YES", "YES"]]
         guard let origins = shape.origins,
             // It is refused to a user with rights to single columns, from whom MariaDB hides the keys with other columns.
             try session.runIfAllowed("SHOW CREATE TABLE \(table.written)") != nil,

@@ -7,8 +7,6 @@ final class MySQLWriter: ServerConnection {
     private let poller: SocketPoller
     private var report: MySQLReport?
     private var transfer: Transfer?
-    /// As the last transfer has found it.
-    private var table = MySQLTable()
     /// The connection that was closed last, whose statement the server may still run.
     private var closedProcess: MySQLDatabase.Process?
 
@@ -25,7 +23,6 @@ final class MySQLWriter: ServerConnection {
 
     deinit { _ = report?.collect(closing: true) }
 
-    var canRollBack: Bool { table.canRollBack }
     var holdsLocks: Bool { true }
     var status: ConnectionStatus { report?.status ?? ConnectionStatus(isConnected: false, progress: 0) }
 
@@ -42,7 +39,7 @@ final class MySQLWriter: ServerConnection {
     }
 
     func confirmations(of transfer: Transfer) -> Transfer.Confirmations {
-        confirm(report?.confirmed ?? [], of: transfer)
+        apply(report?.results ?? [], of: transfer)
         return transfer.confirmations
     }
 
@@ -52,7 +49,7 @@ final class MySQLWriter: ServerConnection {
         poller.unwatch()
         guard let state = report.take()?.collect(closing: true) else { return }
         closedProcess = state.process
-        if let transfer = transfer.take() { confirm(state.confirmed, of: transfer) }
+        if let transfer = transfer.take() { apply(state.results, of: transfer) }
     }
 
     private func finish() {
@@ -61,21 +58,23 @@ final class MySQLWriter: ServerConnection {
         guard let transfer = transfer.take(), let state = report?.collect(closing: false), let end = state.end else {
             preconditionFailure("The worker signals the end of a job.")
         }
-        table = state.table
-        confirm(state.confirmed, of: transfer)
+        apply(state.results, of: transfer)
         switch end {
         case .finished: transfer.end()
         case .failed(let error, let wasConnected): transfer.end(MySQLErrors.judge(error, wasConnected: wasConnected))
         case .refused(let refusal):
-            let row = state.confirmed.count
-            transfer.reject(row, MySQLErrors.judge(refusal, of: transfer.rows[row...row], table))
+            let row = state.results.count
+            transfer.reject(row, MySQLErrors.judge(refusal, of: transfer.rows[row...row], state.table))
             transfer.end()
         }
     }
 
-    private func confirm(_ unaffected: [Bool], of transfer: Transfer) {
-        for (row, isUnaffected) in unaffected.enumerated() {
-            transfer.confirm(row, isUnaffected: isUnaffected)
+    private func apply(_ results: [MySQLReport.RowResult], of transfer: Transfer) {
+        for (row, result) in results.enumerated() {
+            switch result {
+            case .success(let isUnaffected): transfer.confirm(row, isUnaffected: isUnaffected)
+            case .failure(let error): transfer.reject(row, error)
+            }
         }
     }
 }

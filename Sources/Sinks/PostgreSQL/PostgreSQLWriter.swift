@@ -12,6 +12,8 @@ final class PostgreSQLWriter: ServerConnection {
     /// The milliseconds for which a row waits for a lock, before the rows of other order keys go ahead. For some time after
     /// that, the wait is brief, so that many locked rows do not add up.
     private static let lockWait: (usual: Int64, brief: Int64, briefFor: Int64) = (1000, 50, 10_000)
+    /// The milliseconds for which no refused row is skipped after a run has stalled.
+    private static let skippingPause: Int64 = 10_000
 
     private let server: PostgreSQLServer
     private let statement: SQLTemplate
@@ -29,6 +31,7 @@ final class PostgreSQLWriter: ServerConnection {
     /// Monotonic milliseconds.
     private var separatesUntil = Int64.min
     private var waitsBrieflyUntil = Int64.min
+    private var skipsAfter = Int64.min
     private var hasLoggedSeparation = false
     /// No row is sent until the server has finished it.
     private var unanswered: UnansweredCommit?
@@ -50,8 +53,6 @@ final class PostgreSQLWriter: ServerConnection {
         statementTimeout = Int64(timeouts.answer * 0.9 / .milliseconds(1))
     }
 
-    /// A procedure may commit.
-    var canRollBack: Bool { !statement.tokens.isCall }
     var holdsLocks: Bool { true }
 
     var status: ConnectionStatus {
@@ -123,7 +124,7 @@ final class PostgreSQLWriter: ServerConnection {
             try pipeline.sync()
             return try pipeline.flush()
         }
-        guard !stored.isEmpty, !transfer.isTrial, transfer.rows.contains(where: { stored[$0.id] != nil }) else {
+        guard !stored.isEmpty, transfer.rows.contains(where: { stored[$0.id] != nil }) else {
             return try begin(transfer.rows.indices)
         }
         for (index, row) in transfer.rows.enumerated() {
@@ -174,7 +175,7 @@ final class PostgreSQLWriter: ServerConnection {
         case .finished:
             if let suspect, !run.rows.contains(suspect) { return try begin(suspect..<suspect + 1) }
             // It had failed only for the rows that shared its transaction.
-            if suspect != nil, !transfer.isTrial { separate() }
+            if suspect != nil { separate() }
             takeTransfer()?.end()
         case .needsOwnTransactions:
             separate()
@@ -184,6 +185,12 @@ final class PostgreSQLWriter: ServerConnection {
             // No row can pass, so there is nothing to gain by giving up early.
             guard run.limits.lockWait < statementTimeout else { throw cause }
             try begin(run.rows, lockWait: statementTimeout)
+        case .typesChanged: try begin(run.rows)
+        case .stalled:
+            skipsAfter = MonotonicClock.milliseconds + Self.skippingPause
+            close()
+            // A part of the transfer may be committed already.
+            if transfer.rows.indices.contains(where: transfer.hasResult) { transfer.end() } else { start(transfer) }
         case .failed(let cause, let row): try handle(cause, of: row, in: run, transfer)
         }
     }
@@ -214,6 +221,12 @@ final class PostgreSQLWriter: ServerConnection {
             }
         }
         guard let row else { return takeTransfer()?.end(error) ?? () }
+        if run.isShared, MonotonicClock.milliseconds >= skipsAfter, run.skippableRefusal(cause, of: row) != nil,
+            !run.skipsRefusals
+        {
+            session?.expectsRefusals = true
+            return try begin(run.rows)
+        }
         let ranAsAlone = row == 0 && statement.batchSQL == statement.sql
         if run.isShared, PostgreSQLErrors.maySucceedAlone(cause, ranAsAlone: ranAsAlone) {
             suspect = row

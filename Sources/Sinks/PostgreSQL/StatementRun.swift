@@ -7,6 +7,10 @@ import RowQueue
 final class PostgreSQLSession {
     let pipeline: PostgreSQLPipeline
     var types = ParameterTypes()
+    /// The types of the statement's parameters when it was last prepared.
+    var oids: [UInt32] = []
+    /// The next shared transaction skips refused rows.
+    var expectsRefusals = false
     /// With the monotonic milliseconds at which it is to be read again, since tables are altered.
     var timeUse: (value: TransactionTimeUse, expiry: Int64)?
     /// What the limits have come to with the role's own timeouts, which may change too.
@@ -15,8 +19,8 @@ final class PostgreSQLSession {
     init(_ pipeline: PostgreSQLPipeline) { self.pipeline = pipeline }
 }
 
-/// Runs the statement for some rows of a transfer, and confirms those that are committed. It stops at the first error. Confined
-/// to the sink's thread.
+/// Runs the statement for some rows of a transfer, and confirms those that are committed. It stops at the first error, unless
+/// it ``skipsRefusals``. Confined to the sink's thread.
 ///
 /// It prepares the statement anew, so that the parameters' types follow a table that is altered. It leaves nothing in the
 /// session, and ends with one sync, before which a pooler keeps the server's connection.
@@ -27,6 +31,10 @@ final class StatementRun {
         case needsOwnTransactions
         /// The statement could not be prepared within the wait for a lock. No row has run.
         case tableIsLocked(PostgreSQLError)
+        /// Rolled back, because the rows were sent with the types of a table that has been altered since.
+        case typesChanged
+        /// Only closing the connection keeps the server from waiting for each further row.
+        case stalled
         /// The row is nil if the commit of a shared transaction has failed.
         case failed(PostgreSQLError, row: Int?)
     }
@@ -40,7 +48,7 @@ final class StatementRun {
 
     /// What a result answers.
     private enum Step {
-        case control, preparation, description, types, timeUseSetup, timeUse, deferredChecks
+        case control, innerSync, preparation, description, types, timeUseSetup, timeUse, deferredChecks
         case settings(isReusable: Bool)
         case row(Int)
         case commit(row: Int)
@@ -48,6 +56,7 @@ final class StatementRun {
         var expectation: PostgreSQLPipeline.Expectation {
             switch self {
             case .description: .description
+            case .innerSync: .innerSync
             case .settings, .types, .timeUse: .rows
             default: .completion
             }
@@ -59,11 +68,15 @@ final class StatementRun {
     private static let bytesPerRequest = 64 << 10
     /// The milliseconds after which the catalog and the role's timeouts are read again.
     private static let knowledgeLifetime: Int64 = 2000
+    /// The rows that may fail after a wait, such as for a lock, before the run has stalled.
+    private static let maxSlowFailures = 2
 
     /// Positions in the transfer.
     let rows: Range<Int>
     /// Whether several rows share one transaction.
     let isShared: Bool
+    /// Each row has a savepoint, which costs the server several times as much as the row.
+    let skipsRefusals: Bool
     private let hasOwnTransactions: Bool
     private let transfer: Transfer
     private let statement: SQLTemplate
@@ -73,6 +86,11 @@ final class StatementRun {
     private var steps = Deque<Step>()
     /// The rows that have run and are not committed.
     private var executed: [(row: Int, isUnaffected: Bool)] = []
+    /// The rows that were undone by their savepoints.
+    private var failures: [(row: Int, cause: PostgreSQLError)] = []
+    private var slowFailures = 0
+    /// They count only after the commit, since a row of the same transaction may have caused them.
+    private var refusals: [(row: Int, error: ServerError)] = []
     /// See ``UnansweredCommit/identity``.
     private var transaction = ""
     private var hasSynced = false
@@ -88,12 +106,20 @@ final class StatementRun {
         self.limits = limits
         self.session = session
         pipeline = session.pipeline
-        hasOwnTransactions = ownTransactions && rows.count > 1 && !transfer.isTrial
+        hasOwnTransactions = ownTransactions && rows.count > 1
         isShared = rows.count > 1 && !hasOwnTransactions
+        skipsRefusals = isShared && exchange(&session.expectsRefusals, with: false)
         executed.reserveCapacity(rows.count)
         if isExplicit { try control("BEGIN") }
-        try applySettings(uploading: rows.first.map { transfer.rows[$0].headers.count } ?? 0)
-        try prepare()
+        let parsedRows = transfer.rows[skipsRefusals ? rows : rows.prefix(1)]
+        try applySettings(uploading: parsedRows.lazy.map(\.headers.count).max() ?? 0)
+        guard skipsRefusals else {
+            try prepare()
+            return
+        }
+        try control("SAVEPOINT sluice")
+        // The types are checked after the rows, which saves a round trip.
+        try sendRows(session.oids)
     }
 
     /// - Returns: nil if it waits for the socket again.
@@ -106,6 +132,7 @@ final class StatementRun {
                 try sync()
             } else {
                 try handle(result, of: steps.popFirst())
+                guard slowFailures <= Self.maxSlowFailures else { return .stalled }
                 if steps.isEmpty, !hasSynced { try endTransaction() }
             }
         }
@@ -115,7 +142,7 @@ final class StatementRun {
     /// Whether the server may have got a commit that it has not answered.
     var isCommitting: Bool {
         guard case .finished = outcome else { return false }
-        return hasSynced && !transfer.isTrial && !executed.isEmpty
+        return hasSynced && !executed.isEmpty
     }
 
     /// Nil unless it ``isCommitting``.
@@ -125,17 +152,28 @@ final class StatementRun {
         return UnansweredCommit(transaction: transaction, rows: Dictionary(rows) { first, _ in first })
     }
 
+    /// Nil if no later row may be stored, or if this one may succeed in its own transaction.
+    func skippableRefusal(_ cause: PostgreSQLError, of row: Int) -> ServerError? {
+        let error = PostgreSQLErrors.judge(cause, of: transfer.rows[row...row], statement)
+        let mayNeedOwnTime = session.timeUse?.value.mayRefuse(statement) == true
+        if mayNeedOwnTime, PostgreSQLErrors.maySucceedAlone(cause, ranAsAlone: false) { return nil }
+        return error.isSkippable ? error : nil
+    }
+
     private var sql: String { isShared ? statement.batchSQL : statement.sql }
 
     /// Without BEGIN, a procedure could commit the rows before its own, which then could not be rolled back.
-    private var isExplicit: Bool { isShared && statement.tokens.isCall }
+    private var isExplicit: Bool { isShared && statement.tokens.isCall || skipsRefusals }
 
     private func handle(_ result: PostgreSQLPipeline.Result, of step: Step?) throws(PostgreSQLError) {
         switch (result, step) {
         case (.completed(let effect), .row(let row)):
             executed.append((row, effect == .noRows))
         case (.completed, .commit): confirmExecuted()
+        case (.description(let oids), _) where skipsRefusals:
+            if oids != session.oids { outcome = .typesChanged }
         case (.description(let oids), _):
+            session.oids = oids
             guard let missing = session.types.beginLookup(of: oids) else { return try sendRows(oids) }
             try pipeline.query(ParameterTypes.query, [missing])
             steps.append(.types)
@@ -150,6 +188,9 @@ final class StatementRun {
         case (.rows(let found), .types): session.types.add(found)
         case (.rows(let found), .timeUse):
             session.timeUse = (TransactionTimeUse(found), MonotonicClock.milliseconds + Self.knowledgeLifetime)
+        case (.failed(let error), .row(let row)) where skipsRefusals:
+            failures.append((row, error))
+            if error.kind == .timeout || error.isLockTimeout || error.state == "40P01" { slowFailures += 1 }
         case (.failed(let error), _):
             switch step {
             case .row(let row), .commit(let row): outcome = .failed(error, row: row)
@@ -161,7 +202,7 @@ final class StatementRun {
             case .preparation
             where sql != statement.sql && error.state?.hasPrefix("42") == true && error.state != "42P01":
                 outcome = .needsOwnTransactions
-            case .control, .settings, .preparation, .description, .types: throw error
+            case .control, .innerSync, .settings, .preparation, .description, .types: throw error
             }
             if !hasSynced { try sync() }
         default: break
@@ -197,7 +238,10 @@ final class StatementRun {
             let row = transfer.rows[index]
             if let parameter = encoder.encode(row) {
                 let reason = "parameter $\(parameter) has a zero byte, which only a bytea can hold"
-                transfer.reject(index, ServerError(verdict: .permanent(reason: reason), code: "zero byte"))
+                let error = ServerError(verdict: .permanent(reason: reason), code: "zero byte")
+                if skipsRefusals { refusals.append((index, error)) } else { transfer.reject(index, error) }
+            } else if skipsRefusals {
+                try sendWithSavepoint(index, encoder.parameters)
             } else if hasOwnTransactions {
                 try sendAlone(index, encoder.parameters)
             } else {
@@ -213,7 +257,8 @@ final class StatementRun {
         }
         guard !hasOwnTransactions else { return try sync() }
         guard !steps.isEmpty else { return try endTransaction() }
-        if isShared, !transfer.isTrial, MonotonicClock.milliseconds >= session.timeUse?.expiry ?? .min {
+        if skipsRefusals { try prepare() }
+        if isShared, MonotonicClock.milliseconds >= session.timeUse?.expiry ?? .min {
             try pipeline.query(TransactionTimeUse.setup)
             try pipeline.query(TransactionTimeUse.query, [sql])
             steps += [.timeUseSetup, .timeUse]
@@ -230,27 +275,39 @@ final class StatementRun {
         steps.append(.row(row))
         try control("BEGIN")
         try pipeline.requestResults()
-        try pipeline.query("COMMIT")
-        steps.append(.commit(row: row))
+        try control("COMMIT", as: .commit(row: row))
         try pipeline.requestResults()
+    }
+
+    /// After an error, the server skips to the sync, so the rollback undoes the row. Otherwise the savepoint has moved past it.
+    private func sendWithSavepoint(_ row: Int, _ parameters: PostgreSQLPipeline.Parameters) throws(PostgreSQLError) {
+        try pipeline.execute(sql, parameters)
+        steps.append(.row(row))
+        try control("RELEASE sluice")
+        try control("SAVEPOINT sluice")
+        try pipeline.sync()
+        steps.append(.innerSync)
+        try control("ROLLBACK TO sluice")
     }
 
     /// The commit is sent only after the last result, so a transaction that has timed out is rolled back.
     private func endTransaction() throws(PostgreSQLError) {
-        if isShared, !transfer.isTrial, executed.count > 1, mayHaveCollided { outcome = .needsOwnTransactions }
-        if case .finished = outcome, !transfer.isTrial {
-            if isExplicit { try checkDeferredConstraints(by: "COMMIT") }
+        if isShared, executed.count > 1, mayHaveCollided { outcome = .needsOwnTransactions }
+        for (row, cause) in failures {
+            guard case .finished = outcome else { break }
+            if let error = skippableRefusal(cause, of: row) {
+                refusals.append((row, error))
+            } else {
+                outcome = .failed(cause, row: row)
+            }
+        }
+        if case .finished = outcome {
+            if isExplicit { try control("COMMIT", as: .deferredChecks) }
         } else {
             if !isExplicit { try control("BEGIN") }
-            if transfer.isTrial { try checkDeferredConstraints(by: "SET CONSTRAINTS ALL IMMEDIATE") }
             try control("ROLLBACK")
         }
         try sync()
-    }
-
-    private func checkDeferredConstraints(by sql: String) throws(PostgreSQLError) {
-        try pipeline.query(sql)
-        steps.append(.deferredChecks)
     }
 
     private var mayHaveCollided: Bool {
@@ -260,7 +317,10 @@ final class StatementRun {
 
     private func finish() -> Outcome {
         assert(steps.isEmpty, "Each statement before a sync has a result.")
-        if case .finished = outcome { confirmExecuted() }
+        guard case .finished = outcome else { return outcome }
+        confirmExecuted()
+        for (row, error) in refusals { transfer.reject(row, error) }
+        if !failures.isEmpty { session.expectsRefusals = true }
         return outcome
     }
 
@@ -271,9 +331,9 @@ final class StatementRun {
         executed.removeAll(keepingCapacity: true)
     }
 
-    private func control(_ sql: String) throws(PostgreSQLError) {
+    private func control(_ sql: String, as step: Step = .control) throws(PostgreSQLError) {
         try pipeline.query(sql)
-        steps.append(.control)
+        steps.append(step)
     }
 
     private func sync() throws(PostgreSQLError) {

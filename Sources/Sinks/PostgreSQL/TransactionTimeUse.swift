@@ -8,8 +8,8 @@ struct TransactionTimeUse {
     /// triggers and functions. Takes the statement's text, and follows calls of functions by their names.
     ///
     /// A text's origin says where its time may go. `key`: into a unique key, also through a generated column. `default`: into
-    /// another column. `code`: wherever the trigger or the rule writes. `call` is a function of the `statement`. Triggers that
-    /// no INSERT fires count only if some text updates or deletes.
+    /// another column. `code`: wherever the trigger or the rule writes. `call` is a function of the `statement`. `check` is a
+    /// constraint or a policy. Triggers that no INSERT fires count only if some text updates or deletes.
     static let query = #"""
         WITH RECURSIVE written(ids) AS (
             SELECT array_agg(relation) FROM pg_locks
@@ -44,6 +44,12 @@ struct TransactionTimeUse {
           UNION
             SELECT 'code', pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = ANY((SELECT ids FROM written)::oid[])
           UNION
+            SELECT 'check', pg_get_constraintdef(oid) FROM pg_constraint
+            WHERE contype = 'c' AND (conrelid = ANY((SELECT ids FROM written)::oid[]) OR contypid <> 0)
+          UNION
+            SELECT 'check', pg_get_expr(coalesce(polwithcheck, polqual), polrelid) FROM pg_policy
+            WHERE polrelid = ANY((SELECT ids FROM written)::oid[])
+          UNION
             SELECT reached.origin, reached.text COLLATE "C" FROM texts, LATERAL (
                 SELECT CASE texts.origin WHEN 'statement' THEN 'call' ELSE texts.origin END, pg_get_functiondef(oid)
                 FROM pg_proc
@@ -57,14 +63,16 @@ struct TransactionTimeUse {
             SELECT origin FROM texts
             WHERE text ~* $r$\m(now|transaction_timestamp)"?\s*\(|\m(current_time|localtime)(stamp)?\M|'now'$r$
         ), code AS (
-            SELECT text FROM texts WHERE origin <> 'statement'
+            SELECT text FROM texts WHERE origin NOT IN ('statement', 'check')
         )
         SELECT EXISTS (SELECT FROM uses WHERE origin IN ('key', 'statement', 'call')),
-            EXISTS (SELECT FROM uses WHERE origin = 'code'), EXISTS (SELECT FROM uses),
+            EXISTS (SELECT FROM uses WHERE origin = 'code'), EXISTS (SELECT FROM uses WHERE origin <> 'check'),
             EXISTS (SELECT FROM code WHERE text ~* $r$\m(select|perform)\M[^;]*\mfrom\M$r$),
             EXISTS (SELECT FROM code WHERE text ~* $r$\minsert\s+into\M$r$),
             EXISTS (SELECT FROM code
-                WHERE text ~* $r$\m(on\s+conflict|merge\s+into|update\s[^;]*\mset|delete\s+from|exception\s+when)\M$r$)
+                WHERE text ~* $r$\m(on\s+conflict|merge\s+into|update\s[^;]*\mset|delete\s+from|exception\s+when)\M$r$),
+            EXISTS (SELECT FROM code WHERE text ~* $r$\m(raise|assert)\M$r$),
+            EXISTS (SELECT FROM uses WHERE origin = 'check')
         """#
 
     /// The time may get into a unique key.
@@ -76,6 +84,9 @@ struct TransactionTimeUse {
     private let codeReads: Bool
     /// One may skip or overwrite a row, which the statement's count does not show.
     private let codeHidesCollisions: Bool
+    /// One reads, writes or raises an error.
+    private let codeMayRefuse: Bool
+    private let isInCheck: Bool
 
     /// - Parameter rows: the result of ``query``. What it does not deny counts as true.
     init(_ rows: [[String]]) {
@@ -85,6 +96,15 @@ struct TransactionTimeUse {
         isUsed = fact(2)
         codeReads = fact(3)
         codeHidesCollisions = fact(3) && fact(4) || fact(5)
+        codeMayRefuse = (3...6).contains(where: fact)
+        isInCheck = fact(7)
+    }
+
+    /// Whether a constraint or a function may refuse a row only because it shares its transaction.
+    func mayRefuse(_ statement: SQLTemplate) -> Bool {
+        // The statement's time is later than the `now()` with which they may compare it.
+        if statement.batchSQL != statement.sql, codeMayRefuse || isInCode || isInCheck { return true }
+        return isInKey || isUsed && (codeMayRefuse || !statement.tokens.isPlainInsert)
     }
 
     /// Whether rows that have run in one transaction without an error may have displaced each other.
