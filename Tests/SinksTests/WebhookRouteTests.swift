@@ -1,4 +1,3 @@
-import Dispatch
 import Dispatcher
 import RowQueue
 import RuleEngine
@@ -7,7 +6,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// What 404, 405 and redirects mean for a webhook's rows.
+/// What 404, 405 and redirects mean for a webhook's rows. ``RowJudgeTests`` has the cases that depend on time.
 @Suite struct WebhookRouteTests {
     struct Shape: Sendable {
         var clients = 1
@@ -49,13 +48,6 @@ import Testing
             }
         }
 
-        /// Keeps the last arrival of each row.
-        func forgetEarlyArrivals() {
-            stored.withLock { all in
-                all = all.indices.filter { i in !all[(i + 1)...].contains { $0.n == all[i].n } }.map { all[$0] }
-            }
-        }
-
         func expect(_ numbers: [Int], _ shape: Shape) {
             let marks = stored.withLock { $0 }
             #expect(marks.map(\.n).sorted() == numbers)
@@ -64,8 +56,8 @@ import Testing
         }
     }
 
-    private func awaitPause(_ rig: SinkRig) async -> String {
-        await eventually(60, "the pause: \(rig.worker.status())") { rig.worker.status().state.reason != nil }
+    private func awaitFailure(_ rig: SinkRig) async -> String {
+        await eventually(60, "the alarm: \(rig.worker.status())") { rig.worker.status().state.reason != nil }
         return rig.worker.status().state.reason ?? ""
     }
 
@@ -79,21 +71,19 @@ import Testing
         await rig.settle()
         service.isDown.store(true, ordering: .relaxed)
         try shape.send(10..<200, to: rig)
-        #expect(await awaitPause(rig).contains("HTTP status 404"))
+        #expect(await awaitFailure(rig).contains("HTTP status 404"))
         let seen = receiver.requests.count
         await eventually(60, "probes") { receiver.requests.count > seen + 20 }
         #expect(rig.counters.failed == 0)
         service.isDown.store(false, ordering: .relaxed)
         await rig.settle()
-        // A witness may be the first request after the recovery.
-        service.forgetEarlyArrivals()
         service.expect(Array(0..<200), shape)
         #expect(rig.worker.status().state == .connected)
         rig.drain()
     }
 
     @Test(arguments: zip(Shape.all, [404, 405, 301, 302, 303, 307, 308, 404]))
-    func `a wrong URL pauses the action, and its rows follow the correction in order`(shape: Shape, status: Int)
+    func `the status names a wrong URL, and the rows follow the correction in order`(shape: Shape, status: Int)
         async throws
     {
         let service = Service()
@@ -103,7 +93,7 @@ import Testing
         settings.authentication = .bearer(.init("s3cret-canary"))
         let rig = try SinkRig(.webhook("w", settings, worker: shape.worker))
         try shape.send(0..<20, to: rig)
-        let reason = await awaitPause(rig)
+        let reason = await awaitFailure(rig)
         #expect(reason.contains("HTTP status \(status)"))
         #expect(reason.contains("a redirect to http://127.0.0.1:1/new/******/…;") == (status < 400))
         try rig.edit(to: .webhook("w", WebhookSettings(url: receiver.url), worker: shape.worker))
@@ -112,103 +102,37 @@ import Testing
         rig.drain()
     }
 
-    @Test(arguments: Shape.all, TestSize.count([0..<1, 20..<25], full: [0..<1, 20..<21, 20..<25, 79..<80]))
-    func `refused rows among accepted ones become dead letters`(shape: Shape, bad: Range<Int>) async throws {
+    @Test(arguments: zip(Shape.all, ["/", "/", "/${c}", "/", "/?c=${c}", "/", "/", "/"]))
+    func `refused rows among accepted ones become dead letters`(shape: Shape, path: String) async throws {
         let service = Service()
+        let bad = [0, 20, 21]
         let receiver = try service.start { bad.contains($0.n) }
         defer { receiver.stop() }
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: shape.worker))
-        try shape.send(0..<80, to: rig)
-        var end = 80
-        if shape.batch > 1, !shape.order.isOrdered {
-            // All good rows may arrive before the bad ones are sent alone, which looks like an outage until another comes.
-            await eventually(60, "an outcome") {
-                rig.counters.failed == bad.count || rig.worker.status().state.reason != nil
+        var worker = shape.worker
+        worker.retry.rowTimeout = .milliseconds(200)
+        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url + path), worker: worker))
+        var end = 30
+        try shape.send(0..<end, to: rig)
+        try await eventually(60, "the dead letters") {
+            if rig.counters.queuing < 100 {
+                try shape.send(end..<end + 1, to: rig)
+                end += 1
             }
-            try shape.send(80..<81, to: rig)
-            end = 81
+            return rig.counters.failed == bad.count
         }
         await rig.settle()
         service.expect((0..<end).filter { !bad.contains($0) }, shape)
         #expect(rig.counters.failed == bad.count)
-        #expect(rig.worker.status().state == .connected)
         rig.drain()
     }
 
-    @Test func `a bad row does not cost its batch in an outage that follows`() async throws {
-        let service = Service()
-        let isOver = Atomic(false)
-        let receiver = try service.start { mark in
-            mark.n == 90 || !isOver.load(ordering: .relaxed) && service.stored.withLock { !$0.isEmpty }
-        }
-        defer { receiver.stop() }
-        var worker = Shape(batch: 100).worker
-        worker.batch.maxWait = .seconds(1)
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: worker))
-        try Shape().send(0..<100, to: rig)
-        _ = await awaitPause(rig)
-        #expect(rig.counters.failed == 0)
-        isOver.store(true, ordering: .relaxed)
-        await rig.settle()
-        service.forgetEarlyArrivals()
-        service.expect((0..<100).filter { $0 != 90 }, Shape())
-        rig.drain()
-    }
-
-    /// The outage lasts for a number of requests. Rows 1 and 2 are the witnesses, in the second and the fourth.
-    @Test(arguments: [
-        (1, false, [1, 0, 1, 2, 3]), (2, false, [0, 1, 2, 3]), (3, false, [2, 0, 1, 2, 3]), (4, false, [0, 1, 2, 3]),
-        (1, true, [1, 2, 3]), (3, true, [2, 1, 2, 3]),
-    ])
-    func `a witness is sent again if it has overtaken an accepted row`(outage: Int, isFirstBad: Bool, arrivals: [Int])
-        async throws
-    {
-        let service = Service()
-        let requests = Atomic(0)
-        let isQueued = DispatchGroup()
-        isQueued.enter()
-        let receiver = try service.start { mark in
-            isQueued.wait()
-            let number = requests.add(1, ordering: .relaxed).oldValue
-            return mark.n != 9 && (number <= outage || isFirstBad && mark.n == 0)
-        }
-        defer { receiver.stop() }
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: .quick))
-        for number in [9, 0, 1, 2, 3] { try rig.send("c", number) }
-        isQueued.leave()
-        await rig.settle()
-        #expect(service.stored.withLock { $0.map(\.n) } == [9] + arrivals)
-        #expect((rig.counters.success, rig.counters.failed) == (isFirstBad ? (4, 1) : (5, 0)))
-        rig.drain()
-    }
-
-    @Test func `the backlog of a client that is always refused does not pause the action`() async throws {
-        let receiver = try Service().start { $0.c == "c0" }
-        defer { receiver.stop() }
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: .quick))
-        try Shape(clients: 2).send(0..<100, to: rig)
-        await rig.settle()
-        #expect((rig.counters.success, rig.counters.failed) == (50, 50))
-        rig.drain()
-    }
-
-    @Test func `rows that come one by one stop becoming dead letters`() async throws {
-        let receiver = try Service().start()
-        defer { receiver.stop() }
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url + "/wrong"), worker: .quick))
-        try rig.send("c", 0)
-        await rig.settle()
-        try rig.send("c", 1)
-        _ = await awaitPause(rig)
-        #expect(rig.counters.failed == 1)
-        rig.drain(0.1)
-    }
-
-    @Test(arguments: [("/${c}", 404), ("/?c=${c}", 307), ("/", 410)])
-    func `a URL with placeholders and a 410 blame the row at once`(path: String, status: Int) async throws {
+    @Test(arguments: [404, 410])
+    func `a 410 and a status that the user has not listed blame the row at once`(status: Int) async throws {
         let receiver = try Service().start(status: status) { _ in true }
         defer { receiver.stop() }
-        let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url + path), worker: .quick))
+        var settings = WebhookSettings(url: receiver.url)
+        settings.listsRetriedStatuses = status == 404
+        let rig = try SinkRig(.webhook("w", settings, worker: .quick))
         try Shape().send(0..<10, to: rig)
         await rig.settle()
         #expect((rig.counters.failed, receiver.requests.count) == (10, 10))
