@@ -5,6 +5,8 @@ import Buffers
 /// May be created on any thread; used and released on the loop's.
 package final class HTTPConnector {
     package let endpoint: HTTPEndpoint
+    /// Whether the last response came over a shared HTTP/2 connection.
+    var multiplexes = false
     var uploadAllowance = UploadAllowance()
     private let loop: HTTPLoop
     private var pool: ConnectionPool?

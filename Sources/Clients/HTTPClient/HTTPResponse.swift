@@ -23,6 +23,13 @@ package struct HTTPResponse {
         package let isConnectFailure: Bool
         /// The request itself is at fault, so another attempt would fail too.
         package let isInvalidRequest: Bool
+        /// A reused connection has closed before any byte of the response. The server may have processed the request. Later
+        /// requests take none of the connections that were open then.
+        package var isStaleConnection = false
+
+        static let staleConnection = Failure(
+            reason: "the server closed a reused connection without a response", cause: .closed, isTimeout: false,
+            isConnectFailure: false, isInvalidRequest: false, isStaleConnection: true)
     }
 
     let easy: UnsafeMutableRawPointer

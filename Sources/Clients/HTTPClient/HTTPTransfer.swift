@@ -16,6 +16,9 @@ package final class HTTPTransfer {
         package var connectsOnly = false
         /// Each request opens a connection, which later requests of other transfers may reuse.
         package var opensConnection = false
+        /// Whether a request is sent again, unseen, if its reused connection closes without a response. Otherwise it fails with
+        /// ``HTTPResponse/Failure/isStaleConnection``.
+        package var repeatsOnStaleConnection = true
         /// The timeout starts again whenever more of a large body has left; see ``UploadMonitor``.
         package var countsUploadAsProgress = false
         package var basicCredentials: (username: String, password: String)?
@@ -60,6 +63,7 @@ package final class HTTPTransfer {
     private var systemAuthorities: Result<String, SystemAuthorities.Failure>?
     private var wasAddressRefused = false
     private var wasRestarted = false
+    private var repeats = RepeatGuard()
     /// Whether libcurl was last told to undo a response's `Content-Encoding`.
     private var decodes = false
     /// Whether the loop's ``UploadMonitor`` times the running request.
@@ -110,16 +114,15 @@ package final class HTTPTransfer {
             sluice_curl_set_pointer(easy, option, Unmanaged.passUnretained(self).toOpaque())
         }
         sluice_curl_set_write(easy, CURLOPT_READFUNCTION) { data, _, count, context in
-            guard let context, let data else { return Int(CURL_READFUNC_ABORT) }
-            let transfer = Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue()
+            guard let transfer = HTTPTransfer.from(context), let data else { return Int(CURL_READFUNC_ABORT) }
             let read = pread(transfer.upload.descriptor, data, count, transfer.upload.offset)
             transfer.upload.offset += max(0, read)
             return read >= 0 ? read : Int(CURL_READFUNC_ABORT)
         }
         // libcurl starts again if a reused connection turns out to be closed.
         sluice_curl_set_seek(easy) { context, offset, _ in
-            guard let context else { return CURL_SEEKFUNC_FAIL }
-            Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().upload.offset = Int(offset)
+            guard let transfer = HTTPTransfer.from(context) else { return CURL_SEEKFUNC_FAIL }
+            transfer.upload.offset = Int(offset)
             return CURL_SEEKFUNC_OK
         }
         try start(timeout: timeout)
@@ -135,6 +138,10 @@ package final class HTTPTransfer {
         errorText.pointee = 0
         wasAddressRefused = false
         wasRestarted = false
+        // libcurl 7.88 also repeats a stream without an error if the server resets it and then closes the connection.
+        repeats = RepeatGuard(
+            allowsRepeats: options.repeatsOnStaleConnection,
+            detectsRefusals: connector.multiplexes && Curl.hasReliableHTTP2)
         url.append(UInt8(0))
         sluice_curl_set_string(easy, CURLOPT_URL, url.bytes.baseAddress?.assumingMemoryBound(to: CChar.self))
         url.truncate(to: url.count - 1)
@@ -163,7 +170,11 @@ package final class HTTPTransfer {
     static func owner(of easy: UnsafeMutableRawPointer) -> HTTPTransfer? {
         var owner: UnsafeMutableRawPointer?
         sluice_curl_get_pointer(easy, CURLINFO_PRIVATE, &owner)
-        return owner.map { Unmanaged<HTTPTransfer>.fromOpaque($0).takeUnretainedValue() }
+        return from(owner)
+    }
+
+    private static func from(_ context: UnsafeMutableRawPointer?) -> HTTPTransfer? {
+        context.map { Unmanaged<HTTPTransfer>.fromOpaque($0).takeUnretainedValue() }
     }
 
     /// The bytes of the body that libcurl has handed to the socket.
@@ -188,10 +199,18 @@ package final class HTTPTransfer {
     }
 
     /// Whether the running request has neither opened a connection nor got a status.
-    package var isSilentOnReusedConnection: Bool {
-        var connects = 0
-        sluice_curl_get_long(easy, CURLINFO_NUM_CONNECTS, &connects)
-        return connects == 0 && status == nil
+    package var isSilentOnReusedConnection: Bool { newConnections == 0 && status == nil }
+
+    private var newConnections: Int {
+        var count = 0
+        sluice_curl_get_long(easy, CURLINFO_NUM_CONNECTS, &count)
+        return count
+    }
+
+    private var isUnansweredOnReusedConnection: Bool {
+        var headerBytes = 0
+        sluice_curl_get_long(easy, CURLINFO_HEADER_SIZE, &headerBytes)
+        return repeats.isReused && newConnections == 0 && headerBytes == 0
     }
 
     /// Ends the running request without calling the completion.
@@ -209,12 +228,9 @@ package final class HTTPTransfer {
     /// times over the life of the handle, and so fail every sixth such request without repeating it.
     /// - Returns: whether the request runs again.
     private func restartIfOutOfRepeats(_ code: CURLcode) -> Bool {
-        guard code == CURLE_SEND_ERROR || code == CURLE_RECV_ERROR, !wasRestarted, let pool else { return false }
-        var connects = 0
-        var headerBytes = 0
-        sluice_curl_get_long(easy, CURLINFO_NUM_CONNECTS, &connects)
-        sluice_curl_get_long(easy, CURLINFO_HEADER_SIZE, &headerBytes)
-        guard connects == 0, headerBytes == 0 else { return false }
+        guard code == CURLE_SEND_ERROR || code == CURLE_RECV_ERROR, !wasRestarted, let pool,
+            options.repeatsOnStaleConnection, isUnansweredOnReusedConnection
+        else { return false }
         wasRestarted = true
         upload.offset = 0
         pool.remove(easy)
@@ -224,11 +240,14 @@ package final class HTTPTransfer {
     func finish(_ code: CURLcode) {
         if restartIfOutOfRepeats(code) { return }
         if exchange(&isMonitored, with: false) { connector.uploads.remove(self, isAnswered: code == CURLE_OK) }
-        // libcurl would keep using a multiplexed connection that has gone silent.
-        if code == CURLE_OPERATION_TIMEDOUT, connector.endpoint.mayMultiplex { pool?.isRetired = true }
+        let response = HTTPResponse(easy: easy, status: status, body: received.bytes, failure: failure(code))
+        // The pool's other connections may be dead too, and libcurl would keep using a multiplexed one that has gone silent.
+        let hasTimedOut = code == CURLE_OPERATION_TIMEDOUT && (repeats.hasConnected || connector.endpoint.mayMultiplex)
+        if hasTimedOut || response.failure?.isStaleConnection == true { pool?.isRetired = true }
+        if response.status != nil, connector.endpoint.mayMultiplex { connector.multiplexes = response.isHTTP2 }
         pool?.remove(easy)
         pool = nil
-        completion?(HTTPResponse(easy: easy, status: status, body: received.bytes, failure: failure(code)))
+        completion?(response)
     }
 
     private func failure(_ code: CURLcode) -> HTTPResponse.Failure? {
@@ -238,6 +257,11 @@ package final class HTTPTransfer {
         sluice_curl_get_long(easy, CURLINFO_REQUEST_SIZE, &sent)
         var cause = FailureCause(
             code, detail: detail, of: easy, hasProxy: !connector.endpoint.proxy.isEmpty, hasSent: sent > 0)
+        if repeats.hasStoppedRepeat
+            || (cause == .closed || code == CURLE_PARTIAL_FILE) && isUnansweredOnReusedConnection
+        {
+            return .staleConnection
+        }
         var reason = String(cString: curl_easy_strerror(code))
         var tunnelStatus = 0
         sluice_curl_get_long(easy, CURLINFO_HTTP_CONNECTCODE, &tunnelStatus)
@@ -302,34 +326,49 @@ package final class HTTPTransfer {
         if options.connectsOnly { sluice_curl_set_long(easy, CURLOPT_CONNECT_ONLY, 1) }
         if options.opensConnection { sluice_curl_set_long(easy, CURLOPT_FRESH_CONNECT, 1) }
         connector.endpoint.configure(easy)
-        reportNewSockets()
+        observeConnections()
         sluice_curl_set_pointer(easy, CURLOPT_WRITEDATA, context)
         sluice_curl_set_write(easy, CURLOPT_WRITEFUNCTION) { data, _, count, context in
-            guard let context else { return 0 }
-            return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().receive(
-                Bytes(start: data, count: count))
+            HTTPTransfer.from(context)?.receive(Bytes(start: data, count: count)) ?? 0
         }
         guard connector.endpoint.addressGuard != nil, connector.endpoint.proxy.isEmpty else { return }
         sluice_curl_set_pointer(easy, CURLOPT_OPENSOCKETDATA, context)
         sluice_curl_set_open_socket(easy) { context, _, address in
-            guard let context, let address else { return -1 }
-            return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().openSocket(address)
+            address.flatMap { HTTPTransfer.from(context)?.openSocket($0) } ?? -1
         }
     }
 
-    /// A connection has a socket, and so has the lookup of a name.
-    private func reportNewSockets() {
-        // Unretained: the connector holds the loop, which owns them.
-        sluice_curl_set_socket_observers(
+    /// Reports to the ``RepeatGuard`` and the ``WatchedSockets``. A connection has a socket, and so has the lookup of a name.
+    private func observeConnections() {
+        let context = Unmanaged.passUnretained(self).toOpaque()
+        sluice_curl_set_connection_observers(
             easy,
             { context, _, _ in
-                if let context { Unmanaged<WatchedSockets>.fromOpaque(context).takeUnretainedValue().noteNewSocket() }
-                return CURL_SOCKOPT_OK
+                guard let transfer = HTTPTransfer.from(context) else { return CURL_SOCKOPT_ERROR }
+                transfer.connector.sockets.noteNewSocket()
+                return transfer.repeats.admit() ? CURL_SOCKOPT_OK : CURL_SOCKOPT_ERROR
             },
             { _, _, context in
-                if let context { Unmanaged<WatchedSockets>.fromOpaque(context).takeUnretainedValue().noteNewSocket() }
+                HTTPTransfer.from(context)?.connector.sockets.noteNewSocket()
                 return 0
-            }, Unmanaged.passUnretained(connector.sockets).toOpaque())
+            },
+            { context, _, _, _, _ in
+                guard let transfer = HTTPTransfer.from(context), transfer.repeats.admit() else {
+                    return CURL_PREREQFUNC_ABORT
+                }
+                transfer.repeats.noteSending(connections: transfer.newConnections)
+                return CURL_PREREQFUNC_OK
+            }, context)
+        guard !options.repeatsOnStaleConnection, connector.endpoint.mayMultiplex else { return }
+        // libcurl reports progress when it leaves a connection.
+        sluice_curl_set_progress(
+            easy,
+            { context, _, _, _, _ in
+                if let transfer = HTTPTransfer.from(context), transfer.errorText.pointee != 0 {
+                    transfer.repeats.hasError = true
+                }
+                return 0
+            }, context)
     }
 
     /// - Returns: the bytes taken; fewer than were given end the transfer.

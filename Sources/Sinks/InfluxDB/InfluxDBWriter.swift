@@ -127,6 +127,7 @@ final class InfluxDBWriter: ServerConnection {
         options.method = method
         options.connectTimeout = timeouts.connect
         options.countsUploadAsProgress = true
+        options.repeatsOnStaleConnection = false
         options.maxResponseBytes = Self.maxResponseBytes
         guard let request = try? HTTPTransfer(connector, options) else { return nil }
         request.url.append(url)

@@ -250,6 +250,7 @@ final class WebhookSink: Sink {
         options.method = settings.method.rawValue.uppercased()
         options.connectTimeout = settings.connectTimeout
         options.countsUploadAsProgress = true
+        options.repeatsOnStaleConnection = false
         if settings.successCondition != nil || settings.retryCondition != nil {
             options.maxResponseBytes = Self.maxConditionBodyBytes
         }

@@ -229,15 +229,6 @@ def test_a_response_is_read_on_a_connection_that_reuses_a_closed_ones_descriptor
     assert len(receiver.protocols) == 20
 
 
-def test_a_reused_connection_that_was_closed_never_costs_an_attempt(sluice, client, faulty_receiver):
-    receiver = faulty_receiver(lambda _, number: "reset" if number % 2 else None)
-    node = sluice(rules=rules({"r": {"url": receiver.url, "order": "total", "retry": {"max_attempts": 1}}}))
-    publish(client(node), "r", range(20))
-    wait_for_ends(node, "r", 20, 0)
-    assert node.ask("sinks show", "r")["metrics"]["retried"] == 0
-    assert [request.json["n"] for request in receiver.accepted] == list(range(20))
-
-
 def test_a_tokens_lifetime_is_read_in_every_form(sluice, client, faulty_receiver):
     short = ["1", "0.2", '"1"', '" 0.2"', "2e-1", "0", "-5"]
     long = ["1e3", '"3600"', "3600.0", "1e300", "9" * 30, "null", '"soon"', '"nan"']

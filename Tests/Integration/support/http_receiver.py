@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import socket
 import socketserver
 import ssl
@@ -127,6 +128,12 @@ class HTTP2Connection:
         if answer == "reset":
             del self.streams[stream]
             self.h2.reset_stream(stream, error_code=2)
+        elif answer == "close":
+            raise ConnectionAbortedError
+        elif answer == "abort":
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
+            os.close(self.socket.detach())
+            raise ConnectionAbortedError
         elif answer != "hang":
             self.held.append((stream, status, extra))
         if self.taken == limit:
@@ -154,7 +161,8 @@ class FaultyReceiver:
     """A raw HTTP/1.1 server with keep-alive. `fault(request, number)` decides what happens to each request:
 
     None → 200; an int → that status; (status, headers[, body]) → that answer; "hang" → no answer until `release()`; "reset" → the
-    connection is reset. `accepted` holds the requests answered with 2xx, `seen` all of them.
+    connection is reset, or only the HTTP/2 stream; "abort" → the connection is reset; "close" → it is closed.
+    `accepted` holds the requests answered with 2xx, `seen` all of them.
 
     With `tls` it speaks HTTPS; where that context offers "h2" by ALPN and the client takes it, HTTP/2. `protocols` holds what
     each connection agreed on.
@@ -227,7 +235,9 @@ class FaultyReceiver:
             writer.flush()
         request = Request(method, path, headers, reader.read(int(headers.get("Content-Length", 0))))
         answer, status, extra = self.take(request)
-        if answer == "reset":
+        if answer == "close":
+            return False
+        if answer in ("reset", "abort"):
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
             connection.close()
             return False
@@ -247,7 +257,7 @@ class FaultyReceiver:
             self.seen.append(request)
             answer = self.fault(request, number)
             status, extra = answer[:2] if isinstance(answer, tuple) else (answer if isinstance(answer, int) else 200, {})
-            if answer not in ("hang", "reset") and 200 <= status < 300:
+            if answer not in ("hang", "reset", "abort", "close") and 200 <= status < 300:
                 self.accepted.append(request)
         return answer, status, extra
 

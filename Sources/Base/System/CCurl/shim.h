@@ -26,8 +26,16 @@ static inline CURLMcode sluice_curl_multi_set_long(CURLM *h, CURLMoption o, long
 static inline CURLcode sluice_curl_set_open_socket(CURL *h, curl_opensocket_callback v) {
     return curl_easy_setopt(h, CURLOPT_OPENSOCKETFUNCTION, v);
 }
-static inline CURLcode sluice_curl_set_socket_observers(
-    CURL *h, curl_sockopt_callback connection, curl_resolver_start_callback lookup, void *context) {
+static inline CURLcode sluice_curl_set_progress(CURL *h, curl_xferinfo_callback v, void *context) {
+    curl_easy_setopt(h, CURLOPT_XFERINFOFUNCTION, v);
+    curl_easy_setopt(h, CURLOPT_XFERINFODATA, context);
+    return curl_easy_setopt(h, CURLOPT_NOPROGRESS, 0L);
+}
+static inline CURLcode sluice_curl_set_connection_observers(
+    CURL *h, curl_sockopt_callback connection, curl_resolver_start_callback lookup, curl_prereq_callback request,
+    void *context) {
+    curl_easy_setopt(h, CURLOPT_PREREQFUNCTION, request);
+    curl_easy_setopt(h, CURLOPT_PREREQDATA, context);
     curl_easy_setopt(h, CURLOPT_SOCKOPTFUNCTION, connection);
     curl_easy_setopt(h, CURLOPT_SOCKOPTDATA, context);
     curl_easy_setopt(h, CURLOPT_RESOLVER_START_FUNCTION, lookup);
