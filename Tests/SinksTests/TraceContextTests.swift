@@ -1,3 +1,4 @@
+import Buffers
 import Dispatcher
 import Testing
 
@@ -11,7 +12,11 @@ import Testing
         }
         let encoded: [UInt8] = [0x01, 1] + properties.flatMap { [0x26] + text($0) + text($1) }
         return encoded.withUnsafeBytes { bytes in
-            TraceContext(properties: bytes).map { [$0.parent, $0.state].map { String(decoding: $0, as: UTF8.self) } }
+            guard let context = TraceContext(properties: bytes) else { return nil }
+            let state = OutputBuffer()
+            defer { withExtendedLifetime(state) {} }
+            context.appendState(to: state)
+            return [context.parent, state.bytes].map { String(decoding: $0, as: UTF8.self) }
         }
     }
 
@@ -27,6 +32,22 @@ import Testing
     ])
     func `an invalid traceparent takes its state along`(parent: String) {
         #expect(context(("traceparent", parent), ("tracestate", "a=1")) == nil)
+    }
+
+    @Test func `several tracestates are joined`() {
+        let found = context(
+            ("tracestate", "a=1 ,\tb=2,,"), ("traceparent", Self.valid), ("tracestate", "x"), ("Tracestate", "c=3"))
+        #expect(found == [Self.valid, "a=1,b=2,c=3"])
+    }
+
+    @Test(arguments: [
+        ([300, 211], [0, 1]), ([300, 212, 9], [2]), ([128, 129, 128, 128, 125, 9], [0, 2, 3, 4]),
+        ([128, 128, 128, 126, 9], [0, 1, 2]), (Array(repeating: 5, count: 40), Array(0..<32)),
+    ])
+    func `a long tracestate loses whole entries`(lengths: [Int], remaining: [Int]) {
+        let entries = lengths.enumerated().map { "k\($0 + 10)=" + String(repeating: "x", count: $1 - 4) }
+        let found = context(("traceparent", Self.valid), ("tracestate", entries.joined(separator: ",")))
+        #expect(found == [Self.valid, remaining.map { entries[$0] }.joined(separator: ",")])
     }
 
     @Test func `two traceparents are invalid`() {

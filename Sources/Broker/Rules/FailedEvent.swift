@@ -1,5 +1,6 @@
 import Buffers
 import Dispatcher
+import MQTTCodec
 import RowQueue
 import RuleEngine
 
@@ -73,13 +74,7 @@ final class FailedEvent: EventColumns {
         traits.isReplyAuthorized = !input.isAtEnd && input.flag()
         guard !input.hasFailed else { return nil }
         record.messageTime = Self.messageTime(among: values, failedAt: frame.eventMilliseconds)
-        let properties = values[.pubProps]?.member(Value.string("User-Property").bytes) ?? .undefined
-        let (parent, state) = (
-            properties.member(Value.string("traceparent").bytes), properties.member(Value.string("tracestate").bytes)
-        )
-        if parent.isText {
-            record.traceContext = TraceContext(parent: parent.bytes, state: state.isText ? state.bytes : nil)
-        }
+        record.traceContext = Self.traceContext(values[.pubProps] ?? .undefined, arena)
         self.record = record
         message = MessageView(
             topic: isKeyed ? Bytes(start: nil, count: 0) : frame.target, properties: Bytes(start: nil, count: 0),
@@ -93,6 +88,23 @@ final class FailedEvent: EventColumns {
     var source: String? {
         let name = values[.event].map { String(decoding: $0.bytes, as: UTF8.self) } ?? ""
         return name.hasPrefix(RuleTopic.sourcePrefix) ? String(name.dropFirst(RuleTopic.sourcePrefix.count)) : nil
+    }
+
+    /// Encodes the user properties again, as the message had them.
+    private static func traceContext(_ properties: Value, _ arena: Arena) -> TraceContext? {
+        let pairs = properties.member(Value.string("User-Property-Pairs").bytes)
+        guard pairs.kind == .array else { return nil }
+        let encoded = OutputBuffer()
+        for pair in pairs.elements {
+            let texts = [Value.string("key"), .string("value")].map { pair.member($0.bytes) }
+            guard texts.allSatisfy({ $0.isText && $0.bytes.count <= UInt16.max }) else { continue }
+            encoded.append(PropertyIdentifier.userProperty.rawValue)
+            for text in texts {
+                encoded.append(bigEndian: UInt16(text.bytes.count))
+                encoded.append(text.bytes)
+            }
+        }
+        return (try? arena.string(copying: encoded.bytes)).flatMap { TraceContext(properties: $0.bytes) }
     }
 
     /// The event may have failed in a replay, long after its message.

@@ -3,7 +3,7 @@
 import json
 
 from support.cluster import cores
-from support.servers import FAST, KafkaTarget, rule_file, wait_for_counters
+from support.servers import FAST, KafkaTarget, letters, rule_file, wait_for_counters
 from support.waiting import wait_for
 
 PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -36,6 +36,21 @@ def test_a_stored_row_keeps_it_through_a_crash_and_an_edit(sluice, client, fault
     broker.write_rules(name, text)
     broker.start()
     assert contexts(up, 4) == [(PARENT, "a=1"), (None, None), (None, None), (OTHER, "a=1")]
+
+
+def test_several_states_are_joined_and_cut(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    broker = sluice(rules=hook(receiver, 'SELECT 1 div payload.n AS n FROM "in/#"'))
+    states = [("tracestate", state) for state in ("a=1", "long=" + "x" * 600 + ",b=2", "c=3")]
+    publisher = client(broker, version=5)
+    for n in (0, 1):
+        publisher.publish("in/a", json.dumps({"n": n}), qos=1, properties={0x26: [("traceparent", PARENT), *states]})
+    # The first message has become the rule's dead letter.
+    letters(broker, 1)
+    broker.write_rules(*hook(receiver).popitem())
+    broker.ask("rules reload")
+    broker.ctl("dlq", "replay")
+    assert contexts(receiver, 2) == [(PARENT, "a=1,b=2,c=3")] * 2
 
 
 def test_a_replicated_row_keeps_it_through_retries(cluster, client, faulty_receiver):

@@ -103,7 +103,7 @@ struct RowOrigin {
             part = rest.isAtEnd ? 0 : rest.byte()
         }
         if part == 3 {
-            nanosecond = rest.integer(UInt32.self) % NanosecondCounter.limit
+            nanosecond = rest.integer(UInt32.self)
             part = rest.isAtEnd ? 0 : rest.byte()
         }
         if part == 4 {
@@ -178,7 +178,11 @@ struct RowOrigin {
         guard let traceContext else { return }
         output.append(UInt8(6))
         output.append(counted: traceContext.parent)
-        output.append(counted: traceContext.state)
+        output.append(littleEndian: UInt32(0))
+        let stateStart = output.count
+        traceContext.appendState(to: output)
+        let length = UInt32(output.count - stateStart)
+        (output.start + output.head + stateStart - 4).storeBytes(of: length.littleEndian, as: UInt32.self)
     }
 
     /// Also declares the row's payloads to the arena.

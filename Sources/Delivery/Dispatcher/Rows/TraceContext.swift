@@ -6,11 +6,15 @@ package import RowQueue
 /// so neither can end a header line. The bytes are borrowed. [W3C Trace Context]
 package struct TraceContext {
     package let parent: Bytes
-    /// Empty if the message has no valid one.
+    /// That of a queued row; empty if it has none. A message's is made by ``appendState(to:)``.
     package let state: Bytes
+    /// Those of a message, encoded.
+    private var properties = Bytes(start: nil, count: 0)
 
     static let minParentBytes = 55
     private static let maxBytes = 512
+    private static let maxEntries = 32
+    private static let longEntryBytes = 128
 
     /// Nil unless `parent` is valid.
     package init?(parent: Bytes, state: Bytes?) {
@@ -23,21 +27,15 @@ package struct TraceContext {
     /// - Parameter properties: of a PUBLISH, encoded.
     @inline(never)
     package init?(properties: Bytes) {
-        var (parent, state): (Bytes?, Bytes?)
+        var parent: Bytes?
         var parentCount = 0
-        PublishView.forEach(properties) { identifier, bytes in
-            guard identifier == PropertyIdentifier.userProperty.rawValue else { return }
-            let nameEnd = 3 + Int(bytes[1]) << 8 + Int(bytes[2])
-            let (name, value) = (Bytes(rebasing: bytes[3..<nameEnd]), Bytes(rebasing: bytes[(nameEnd + 2)...]))
-            if Self.isName(name, "traceparent") {
-                parent = value
-                parentCount += 1
-            } else if Self.isName(name, "tracestate") {
-                state = value
-            }
+        Self.forEachValue(of: "traceparent", in: properties) {
+            parent = $0
+            parentCount += 1
         }
         guard let parent, parentCount == 1 else { return nil }
-        self.init(parent: parent, state: state)
+        self.init(parent: parent, state: nil)
+        self.properties = properties
     }
 
     /// That of a queued row's message.
@@ -47,6 +45,47 @@ package struct TraceContext {
     }
 
     package var byteCount: Int { parent.count + state.count }
+
+    /// Joins the message's lists. One that is too long loses its long entries, and then its last ones. [W3C Trace Context §3.3]
+    package func appendState(to output: OutputBuffer) {
+        guard !properties.isEmpty else { return output.append(state) }
+        var length = -1
+        forEachEntry { length += 1 + $0.count }
+        let dropsLongEntries = length > Self.maxBytes
+        length = -1
+        forEachEntry { entry in
+            if dropsLongEntries, entry.count > Self.longEntryBytes { return }
+            length += 1 + entry.count
+            guard length <= Self.maxBytes else { return }
+            if length > entry.count { output.append(UInt8(ascii: ",")) }
+            output.append(entry)
+        }
+    }
+
+    /// Skips invalid entries, and those beyond the limit.
+    private func forEachEntry(_ body: (Bytes) -> Void) {
+        var count = 0
+        Self.forEachValue(of: "tracestate", in: properties) { list in
+            var rest = list[...]
+            while !rest.isEmpty, count < Self.maxEntries {
+                var entry = rest.prefix { $0 != UInt8(ascii: ",") }
+                rest = rest.dropFirst(entry.count + 1)
+                while entry.first == 0x20 || entry.first == 0x09 { entry = entry.dropFirst() }
+                while entry.last == 0x20 || entry.last == 0x09 { entry = entry.dropLast() }
+                guard Self.isState(Bytes(rebasing: entry)) else { continue }
+                count += 1
+                body(Bytes(rebasing: entry))
+            }
+        }
+    }
+
+    private static func forEachValue(of name: StaticString, in properties: Bytes, _ body: (Bytes) -> Void) {
+        PublishView.forEach(properties) { identifier, bytes in
+            guard identifier == PropertyIdentifier.userProperty.rawValue else { return }
+            let nameEnd = 3 + Int(bytes[1]) << 8 + Int(bytes[2])
+            if isName(Bytes(rebasing: bytes[3..<nameEnd]), name) { body(Bytes(rebasing: bytes[(nameEnd + 2)...])) }
+        }
+    }
 
     /// Ignores the letter case.
     package static func isName(_ name: Bytes, _ lowercased: StaticString) -> Bool {
