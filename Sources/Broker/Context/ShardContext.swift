@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Dispatcher
 import Glibc
 import Logging
 import Mesh
@@ -24,6 +25,7 @@ final class ShardContext {
     let logger: Logger
     /// For log lines that clients can cause.
     let lines: LogThrottle
+    let nanoseconds: NanosecondCounter
     private(set) var settings: MQTTZone
     /// Nil while `topic_metrics` is empty.
     var countedTopics: CountedTopics?
@@ -53,7 +55,7 @@ final class ShardContext {
 
     init(
         index: Int, shardCount: Int, nodeName: String, settings: MQTTZone, timeouts: ClusterTimeouts,
-        time: any TimeSource, random: RandomSource, logger: Logger, lines: LogThrottle
+        time: any TimeSource, random: RandomSource, logger: Logger, lines: LogThrottle, nanoseconds: NanosecondCounter
     ) {
         self.index = index
         self.shardCount = shardCount
@@ -63,6 +65,7 @@ final class ShardContext {
         self.time = time
         self.logger = logger
         self.lines = lines
+        self.nanoseconds = nanoseconds
         var random = random
         lastMessageNumber = UInt64.random(in: 0..<(1 << 24), using: &random)
         self.random = random

@@ -1,4 +1,5 @@
 import Buffers
+import Dispatcher
 package import Mesh
 
 extension BrokerNode {
@@ -18,6 +19,11 @@ extension BrokerNode {
         mesh.handle(.findClient) { [registry] _, clientID, reply in
             reply(.success(registry.find(String(decoding: clientID, as: UTF8.self)) == nil ? [] : [1]))
         }
+    }
+
+    /// See ``NanosecondCounter/takeLane(node:after:)``.
+    package func takeTimeLane(node: UInt64, after seniors: [UInt64]) {
+        core.services.nanoseconds.takeLane(node: node, after: seniors)
     }
 
     /// The linked cores that have not confirmed that they store this node's retained messages; sorted.

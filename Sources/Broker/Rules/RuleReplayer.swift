@@ -96,6 +96,7 @@ final class RuleReplayer {
         _ result: StateResult, key: DeliveryID, of original: ReplayedResult.Original?, _ runner: RuleRunner
     ) {
         var (record, message) = runner.event(of: result, id: key)
+        record.resultNumber = withUnsafeBytes(of: key.high) { stableHash($0) } &+ key.low
         record.isBackfilled = true
         record.queuedAt = context.nowNanoseconds / 1_000_000
         if let id = original.flatMap({ MessageID(hex: $0.id) }) { record.messageID = SourceMessageID(id) }

@@ -97,7 +97,7 @@ final class RuleRunner {
         // A device's messages may come from several clients, and a `resolved` must not overtake its `firing`.
         if !rule.selectsRows { record.stateKey = isWindow ? result.key : result.orderKey }
         record.deliveryID = id
-        record.isResult = true
+        record.resultNumber = id.high &+ id.low >> 16
         record.isExactlyOnce = true
         record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
         var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)

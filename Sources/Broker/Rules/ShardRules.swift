@@ -93,7 +93,7 @@ final class ShardRules {
 
     func appender(of sink: SinkHandle) -> SinkAppender {
         if let known = appenders[ObjectIdentifier(sink)] { return known }
-        let made = sink.makeAppender(shard: shard.index, of: shard.shardCount)
+        let made = sink.makeAppender(nanoseconds: shard.nanoseconds)
         appenders[ObjectIdentifier(sink)] = made
         // A route may show a new rule before the shard has installed it.
         if made.isStored { pending.expectStoredRows() }

@@ -1,7 +1,9 @@
 import Access
 import Buffers
+import Dispatcher
 import Logging
 import Mesh
+import RowQueue
 import RuleEngine
 import Synchronization
 
@@ -28,6 +30,7 @@ final class NodeServices: @unchecked Sendable {
     let denials = Denials()
     let losses: SessionLossAlarms
     let topicMetrics = TopicMetrics()
+    let nanoseconds: NanosecondCounter
     let streams = Guarded<(any StreamService)?>(nil)
     /// The active value, for threads other than the shards'.
     let maxPacketSize: Atomic<Int>
@@ -45,6 +48,10 @@ final class NodeServices: @unchecked Sendable {
         lines = LogThrottle(logger)
         refusals = RefusalLog(logger)
         losses = SessionLossAlarms(logger: logger)
+        let start = runtime.read()
+        nanoseconds = NanosecondCounter(
+            seed: stableHash(text: name, seed: UInt64(truncatingIfNeeded: start.wallNanoseconds)), startedAt: start.wall
+        )
         maxPacketSize = Atomic(mqtt.maxPacketSize)
         topicMetrics.adopt(mqtt.topics.counted.values, wall: runtime.read().wall)
     }
@@ -53,6 +60,6 @@ final class NodeServices: @unchecked Sendable {
         ShardContext(
             index: index, shardCount: count, nodeName: name, settings: settings, timeouts: timeouts, time: runtime,
             random: RandomSource(seed: runtime.random()),
-            logger: logger, lines: lines)
+            logger: logger, lines: lines, nanoseconds: nanoseconds)
     }
 }

@@ -20,6 +20,8 @@ final class Checkpointer {
     /// The position of the first checkpoint of the rewrite that is under way.
     private var rewriteStart: UInt64?
     private var removedInputs: UInt64 = 0
+    /// Counts the records from a random number. A block begins with it, and its results' ids and times follow from it.
+    private lazy var recordNumber = queues.context.runtime.random()
     /// How many checkpoints it has written, and how many of them are confirmed.
     private(set) var written = 0
     private(set) var confirmed = 0
@@ -98,9 +100,12 @@ final class Checkpointer {
         var input = StoredReader(records.bytes)
         while !input.isAtEnd {
             let rest = input.rest
-            while !input.isAtEnd, rest.count - input.rest.count < blockBytes { skip(&input) }
             body.removeAll()
-            body.append(littleEndian: queues.context.runtime.random())
+            body.append(littleEndian: recordNumber)
+            while !input.isAtEnd, rest.count - input.rest.count < blockBytes {
+                skip(&input)
+                recordNumber &+= 1
+            }
             body.append(head)
             body.append(Bytes(rebasing: rest.dropLast(input.rest.count)))
             changes.append(body.bytes, to: queue)

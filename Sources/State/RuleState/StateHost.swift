@@ -33,7 +33,7 @@ package struct ResultBatch: Sendable {
     let log: SharedRowLog
     let queueID: UInt64
     let positions: Range<UInt64>
-    /// Each has a random number and then ``StateResult``s, or is a ``NoteBlock``.
+    /// Each has a unique number and then ``StateResult``s, or is a ``NoteBlock``.
     let blocks: [[UInt8]]
 
     /// - Parameter body: gets each result with an id that is the same whenever it is read. Its low 16 bits are zero.

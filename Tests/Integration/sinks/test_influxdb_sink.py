@@ -1,6 +1,7 @@
 """What the influxdb action stores in Debian's InfluxDB 1.6 and in VictoriaMetrics."""
 
 import base64
+import itertools
 import json
 import random
 import time
@@ -9,7 +10,7 @@ import pytest
 
 from support.api import serve
 from support.broker import merge, to_yaml
-from support.cluster import alarms
+from support.cluster import alarms, cores
 from support.influxdb import InfluxDB, VictoriaMetrics
 from support.mqtt import unique
 from support.processes import PASSWORD
@@ -69,6 +70,30 @@ def send(broker, publisher, name, payloads, failed=0):
 
 def reasons(broker, count):
     return [letter["error"] for letter in letters(broker, count)]
+
+
+def test_the_rows_of_a_cluster_never_overwrite_each_other(cluster, client, influx, keys, database):
+    """Two rules on three nodes write one series. Each message has 6,000 rows."""
+    action = {"select": "FOREACH payload.values DO item, clientid", "write_syntax": "m n=${item}i,by=${clientid}"}
+    found = rules(keys, {"a": action, "b": action})
+    nodes = cores(cluster, "n1", "n2", "n3", rules=found, env=influx.environment)
+    publishers = [client(node, f"c{index}") for index, node in enumerate(nodes)]
+    for turn, topic in enumerate("abab"):
+        payload = json.dumps({"values": list(range(6000 * turn, 6000 * (turn + 1)))})
+        for publisher in publishers:
+            publisher.publish(topic, payload)
+
+    def count():
+        return sum(series["values"][0][1] for series in influx.query("SELECT count(n) FROM m", database))
+
+    wait_for(lambda: count() == 72_000, 60, lambda: f"72,000 points, have {count()}")
+    points, lanes = influx.points("m", database), []
+    for publisher in publishers:
+        own = [point for point in points if point["fields"]["by"] == publisher.client_id]
+        assert [point["fields"]["n"] for point in own] == list(range(24_000))
+        lanes.append(sorted(point["time"] % 10**6 for point in own))
+    # So the nodes cannot collide in any millisecond.
+    assert all(lower[-1] < upper[0] for lower, upper in itertools.pairwise(sorted(lanes)))
 
 
 CARRIED = ["a b", "a,b=c", " a ", "=", "a\\b", "a#", "a'b", "😀 温度", "x y=1 1", "${topic}"]

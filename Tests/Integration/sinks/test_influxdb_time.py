@@ -137,8 +137,8 @@ def test_the_results_of_a_stateful_rule_are_numbered(sluice, client, server, arc
     client(broker).publish("t", json.dumps({"values": list(range(20))}), qos=1)
     found = points(server, "implicit", 20)
     assert all(at // MILLISECOND == timestamp for timestamp, at in found)
-    # The numbers begin anew if the state commits the results in two steps.
-    assert [later - at for (_, at), (_, later) in itertools.pairwise(found)].count(1) >= 18
+    # The numbers of results begin anew after 200,000.
+    assert all((later - at) % 200_000 == 1 for (_, at), (_, later) in itertools.pairwise(found))
 
 
 @pytest.mark.parametrize("columns", ["1 AS v", "1 AS v, timestamp"])

@@ -46,6 +46,7 @@ package final class RunningCluster: Sendable {
     private let storage: RaftStorage
     private let sessions: MeshCluster
     private let alarms: ClusterAlarms
+    private let takeTimeLane: @Sendable () -> Void
 
     /// - Throws: for an invalid configuration, and for files that cannot be read or written.
     package init(
@@ -94,6 +95,11 @@ package final class RunningCluster: Sendable {
         broker.sessionLog?.join(sessions)
         mesh.synchronize(runtime) { [weak node] in node?.identity.joining.isEmpty == false }
         mesh.observe { [weak node] in node?.handle($0) }
+        takeTimeLane = { [weak broker, weak node] in
+            guard let node else { return }
+            broker?.takeTimeLane(node: node.identity.id, after: node.store.state.seniors(of: node.identity.id))
+        }
+        node.store.machine.observe { [takeTimeLane] _, change in if change.contains(.members) { takeTimeLane() } }
         node.observeExclusion { [weak broker] refusal in
             broker?.setExcluded(refusal != nil)
             let excluded = Alarms.cluster.excluded
@@ -172,6 +178,7 @@ package final class RunningCluster: Sendable {
     /// For that it has to be reached by the others already; the broker's lanes are owned when it runs.
     func open() throws(Failure) {
         do { try node.start() } catch { throw Failure("cannot start the cluster node: \(error)") }
+        takeTimeLane()
         if discovery?.isEnabled != true { node.endPending() }
         do { try mesh.start() } catch {
             stop()

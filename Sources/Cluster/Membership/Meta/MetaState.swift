@@ -107,6 +107,11 @@ package struct MetaState: Hashable, Sendable {
 
     package func isMember(_ name: String) -> Bool { members[name] != nil }
 
+    /// The ids of the members that joined before this one, the oldest first; all of them if it is not a member.
+    package func seniors(of id: UInt64) -> [UInt64] {
+        members.values.sorted { ($0.joined, $0.name) < ($1.joined, $1.name) }.prefix { $0.id != id }.map(\.id)
+    }
+
     package func bytes(of file: RuleBundle.File) -> [UInt8]? { blobs[file.blob] }
 }
 

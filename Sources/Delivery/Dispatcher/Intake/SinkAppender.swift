@@ -4,7 +4,7 @@ package import RuleEngine
 package import Storage
 
 /// A shard's end of a sink: it renders rows, writes them to a log, and hands them over once per tick. Confined to its shard's
-/// thread. It takes a lock once per hand-over, and never waits.
+/// thread. It takes the inbox's lock once per hand-over, and never waits for the worker.
 package final class SinkAppender {
     /// Whether its rows are to be in a log before they are handed over.
     package let isStored: Bool
@@ -51,7 +51,7 @@ package final class SinkAppender {
 
     init(
         _ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime,
-        nanoseconds: NanosecondCounter = NanosecondCounter()
+        nanoseconds: NanosecondCounter? = nil
     ) {
         self.inbox = inbox
         self.queue = queue

@@ -16,7 +16,7 @@ final class RowEncoder {
     let format: RowFormat
     private let renderer: any RowRenderer
     private let nanosecondRenderer: (any NanosecondRenderer)?
-    private var nanoseconds: NanosecondCounter
+    private let nanoseconds: NanosecondCounter?
     private let storage: RowStorage
     private let order: DeliveryOrder
     private let showsAttempt: Bool
@@ -25,7 +25,7 @@ final class RowEncoder {
     /// For rows that are rendered again.
     private lazy var arena = Arena()
 
-    init(_ format: RowFormat, nanoseconds: NanosecondCounter = NanosecondCounter()) {
+    init(_ format: RowFormat, nanoseconds: NanosecondCounter? = nil) {
         self.format = format
         self.nanoseconds = nanoseconds
         renderer = format.renderer
@@ -52,7 +52,7 @@ final class RowEncoder {
         if event.isExactlyOnce, storage != .none { header.flags = .isExactlyOnce }
         if event.isBackfilled { header.flags.insert(.isBackfilled) }
         var origin = RowOrigin(event)
-        if nanosecondRenderer != nil { origin.nanosecond = nanosecond ?? nanoseconds.next(of: event, id: id) }
+        if nanosecondRenderer != nil { origin.nanosecond = nanosecond ?? nanoseconds?.next(of: event) }
         try render(row, use, origin, header, body: body, in: arena, to: output)
     }
 
@@ -72,7 +72,7 @@ final class RowEncoder {
         output.advance(RowHeader.size)
         output.append(reason)
         var origin = RowOrigin(event)
-        if nanosecondRenderer != nil { origin.nanosecond = nanoseconds.next(of: event, id: id) }
+        if nanosecondRenderer != nil { origin.nanosecond = nanoseconds?.next(of: event) }
         // Its sender renders it again, and may succeed.
         if let templates, let key = try? orderKey(of: row, origin, templates) { header.orderKey = key }
         // A row that is too large or nested too deeply for a copy leaves a dead letter without it.
@@ -198,8 +198,8 @@ final class RowEncoder {
             let templates = templateContext(use, header, arena)
             let parts: RenderedParts
             if let nanosecondRenderer {
-                // A row has none if another type of action has queued it.
-                let nanosecond = origin.nanosecond ?? NanosecondCounter.start(header.id)
+                // A row has none unless a shard has queued it for this type of action.
+                let nanosecond = origin.nanosecond ?? NanosecondCounter.nanosecond(of: header.id)
                 parts = try nanosecondRenderer.render(
                     row: row, at: origin.messageTime ?? MessageTime(header.eventMilliseconds),
                     nanosecond: Int(nanosecond), into: output, context: templates)

@@ -14,9 +14,8 @@ package struct RowEvent {
     package var isKeyed = false
     /// The key of a rule's state. Unless it is empty, it orders the rows in place of the client and the topic.
     package var stateKey = Bytes(start: nil, count: 0)
-    /// Whether it is a result of a rule's state, which has the same id and time whenever it is acted on. Consecutive results
-    /// mostly have ids that differ only by 1 << 16.
-    package var isResult = false
+    /// Set for a result of a rule's state, and the same whenever that is acted on. A rule's results count up from a random number.
+    package var resultNumber: UInt64?
     /// Whether the event stems from a forwarded dead letter.
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.

@@ -74,9 +74,8 @@ package final class SinkHandle: Sendable {
     package func counters(of use: RuleUse) -> SinkCounters { inbox.withBuffer { $0.uses[use.index] } }
 
     /// One for each shard.
-    package func makeAppender(shard: Int = 0, of shards: Int = 1) -> SinkAppender {
-        SinkAppender(
-            version, inbox, queue, runtime: control.runtime, nanoseconds: NanosecondCounter(shard: shard, of: shards))
+    package func makeAppender(nanoseconds: NanosecondCounter? = nil) -> SinkAppender {
+        SinkAppender(version, inbox, queue, runtime: control.runtime, nanoseconds: nanoseconds)
     }
 
     /// Whether ``isCongested`` can be true.
