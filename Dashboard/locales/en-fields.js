@@ -188,6 +188,7 @@ export default {
   revise: "Revision period",
   rotate: "File rotation",
   rounds: "Rounds",
+  row_timeout: "Timeout of a failing row",
   rules: "Rules",
   salt_position: "Salt position",
   salt_rounds: "Cost factor",

@@ -214,7 +214,8 @@ export default {
     ["值缺失时", "版本 1：消息缺少所比较的值时，比较是沿用上次的结果，还是视为不成立。"],
   "on_network_error: Retries refused, reset and timed-out connections.":
     ["网络错误时重试", "连接被拒绝、被重置或超时后重试。"],
-  "on_status: HTTP statuses that are retried.": ["重试的状态码", "需要重试的 HTTP 状态码。"],
+  "on_status: HTTP statuses that are retried; unless it is set, also 404, 405 and redirects.":
+    ["重试的状态码", "需要重试的 HTTP 状态码；未设置时还包括 404、405 和重定向。"],
   "on_unavailable: Whether QoS 1 and 2 messages are refused or skip the rule while its inputs cannot be stored.":
     ["不可用时", "输入无法存储时，QoS 1 和 2 的消息是被拒绝，还是跳过该规则。"],
   "online_payload: Published to the topic at each connection. With it, a graceful stop publishes the will too.":
@@ -309,6 +310,8 @@ export default {
     ["修订期", "窗口关闭后多久之内仍接收迟到的消息，并输出修订后的记录。需要设置 time。"],
   "rotate: When a file is rotated before the end of the hour.": ["文件轮转", "在整点之前何时轮转文件。"],
   "rotate: When a file is rotated.": ["文件轮转", "何时轮转文件。"],
+  "row_timeout: A row that keeps failing this long while other rows are accepted becomes a dead letter.":
+    ["失败记录的超时", "其他记录能够投递时，持续失败达到此时长的记录会成为死信。"],
   "sample: The fraction of matches that pass.": ["采样比例", "匹配的消息中通过的比例。"],
   "scheme: Standard Webhooks, GitHub's, or that of a DingTalk or Feishu robot.":
     ["签名方式", "Standard Webhooks、GitHub，或钉钉、飞书机器人的签名方式。"],

@@ -18,7 +18,7 @@ extension Verdict {
     fileprivate static let invalid = Verdict.paused(reason: "wrong type", fault: .invalid)
     fileprivate static let badRequest = Verdict.permanent(reason: "400")
     fileprivate static let down = Verdict.retryable(reason: "refused", fault: .noConnection)
-    fileprivate static let throttled = Verdict.paused(reason: "429", after: .seconds(6), fault: .overload)
+    fileprivate static let throttled = Verdict.retryable(reason: "429", after: .seconds(6), fault: .overload)
 
     /// One row or the receiver may cause these.
     fileprivate static let ambiguous: [Verdict] = [notFound, error, unavailable, silent, declined, orphan]

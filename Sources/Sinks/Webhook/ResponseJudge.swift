@@ -18,13 +18,11 @@ final class ResponseJudge {
     private let retryCondition: RowCondition?
     /// Whether a 404 or the like is retried. With `reply` it is the answer, which a client is waiting for.
     private let retriesRouteFaults: Bool
-    private let respectsRetryAfter: Bool
     private var setupFaults: SetupFaults
     private lazy var conditions = ResponseConditions()
 
-    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint, _ retry: RetrySettings) {
+    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint) {
         retriesRouteFaults = !settings.listsRetriedStatuses && settings.reply == nil
-        respectsRetryAfter = retry.respectsRetryAfter
         setupFaults = SetupFaults(endpoint)
         policy = settings.policy
         successCondition = settings.successCondition
@@ -54,11 +52,8 @@ final class ResponseJudge {
         switch outcome {
         case .recoverable:
             let after = response.retryAfter ?? reading?.body?.retryAfter
-            if status == 429, after != nil, respectsRetryAfter {
-                return .paused(reason: reason, after: after, fault: .overload)
-            }
             let fault: Verdict.Fault =
-                status == 429 || after != nil ? .overload : Self.rowStatuses.contains(status) ? .processing : .receiver
+                status == 429 ? .overload : after == nil && Self.rowStatuses.contains(status) ? .processing : .receiver
             return .retryable(reason: reason, after: after, fault: fault)
         case .unauthorized:
             let cause = setupFaults.certificateExpiry() ?? "the receiver denies access; check the action's credentials"

@@ -34,7 +34,7 @@ final class WebhookSink: Sink {
         settings = renderer.settings
         connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings)
-        judge = ResponseJudge(settings, connector.endpoint, context.settings.retry)
+        judge = ResponseJudge(settings, connector.endpoint)
         gzip = settings.compresses ? ZlibStream(.compress, .gzip) : nil
         if settings.compresses, gzip == nil { throw SinkFailure("out of memory for gzip") }
         if case .oauth2(let oauth) = settings.authentication {

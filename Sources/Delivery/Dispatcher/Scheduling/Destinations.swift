@@ -217,7 +217,7 @@ final class Destinations {
     {
         let wasClosed = destination.breaker.isClosed
         destination.breaker.failed(now, notBefore: notBefore, effect: effect(of: verdict, blame, at: destination))
-        if verdict.isPause, verdict.fault == .overload { destination.breaker.pause(until: notBefore) }
+        if verdict.fault == .overload { destination.breaker.pause(until: notBefore) }
         guard blame != .rows else { return }
         destination.failure = (destination.failure?.since ?? now, verdict)
         outage.hasNoConnection = verdict.fault?.concernsAllDestinations == true
