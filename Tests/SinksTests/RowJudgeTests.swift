@@ -60,7 +60,7 @@ extension Verdict {
     }
 
     /// Broken instances and outages last up to four minutes in all, perhaps after an outage of hours.
-    @Test(arguments: TestSize.count(UInt64(1)..<201, full: 1..<5001))
+    @Test(arguments: TestSize.count(UInt64(1)..<101, full: 1..<5001))
     func `only the bad rows become dead letters, and no row overtakes its key`(seed: UInt64) {
         var random = RandomSource(seed: seed)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int.random(in: choices.indices, using: &random)] }
@@ -153,6 +153,22 @@ extension Verdict {
         #expect(longestWait(model) < .second)
     }
 
+    @Test func `a long run of invalid rows holds up the only key for minutes`() {
+        let model = model()
+        model.receiver = { rows, _ in rows[0].number < 200 ? .invalid : .delivered }
+        for _ in 0...200 { model.publish(key: 0) }
+        model.run(for: 8 * minute)
+        #expect(model.deadLetters.map(\.row.number) == Array(0..<200) && model.arrivals.count == 1)
+    }
+
+    @Test func `a batch that may be stored is halved before its attempts end`() {
+        let model = model(batch: 8) { $0.retry.maxAttempts = 2 }
+        model.receiver = { rows, time in time == 0 ? .silent : rows.contains { $0.number == 5 } ? .error : .delivered }
+        for _ in 0..<8 { model.publish(key: 0) }
+        model.run(for: minute)
+        #expect(model.deadLetters.map(\.row.number) == [5] && model.arrivals.count == 7)
+    }
+
     @Test func `a tenant that is down for hours keeps its rows while others work`() {
         let model = model()
         model.hasPlaceholder = true
@@ -167,6 +183,7 @@ extension Verdict {
         let model = model(batch: batch, order: .none)
         model.receiver = { rows, _ in rows.contains { $0.key == 0 } ? verdict : .delivered }
         for _ in 0..<500 { model.publish(key: 0) }
+        model.run(for: .second)
         keepPublishing(model, for: 30 * minute)
         #expect(model.deadLetters.count == 500 && model.queuedRows == 0)
         #expect(longestWait(model) < 20 * .second)

@@ -176,7 +176,7 @@ final class InfluxDBWriter: ServerConnection {
         if product == .unknown { product = Self.isInfluxDB(response) ? .influxDB : .unnamed }
         for row in search.rows {
             let overwrites = recentPoints.note(transfer.rows[row].body, of: transfer.rows[row].id)
-            transfer.confirm(row, isUnaffected: overwrites)
+            if overwrites { transfer.confirm(row, as: .overwrote) } else { transfer.confirm(row) }
         }
         search.rejectSuspects(in: transfer)
         writeOpenRows(of: transfer)

@@ -46,7 +46,6 @@ enum MySQLErrors {
         case .error(let error), .warning(let error, _):
             var refusal = serverError(.permanent(reason: reason(error, withoutValues(error, rows))), error)
             refusal.culprit = culprit(error, rows, table)
-            refusal.lacksParent = error.code == 1452 || error.code == 1216
             return refusal
         }
     }

@@ -59,7 +59,7 @@ enum PostgreSQLErrors {
         ServerError(
             verdict: verdict, code: error.state.map { "SQLSTATE \($0)" },
             message: error.description + (error.detail.map { "\n" + $0 } ?? ""),
-            isConflict: error.state == "40001" || error.state == "40P01", lacksParent: error.state == "23503")
+            isConflict: error.state == "40001" || error.state == "40P01")
     }
 
     private static func culprit(

@@ -68,10 +68,11 @@ struct ServerError: Error, Sendable {
     var refusesOnlyTarget = false
     /// The server has undone the rows in favour of another transaction. Fewer rows are less likely to meet one.
     var isConflict = false
-    /// The row refers to one that the server lacks, and that may be on its way.
-    var lacksParent = false
 
     var isRefusal: Bool { if case .permanent = verdict { true } else { false } }
+
+    /// Whether a connection may store later rows of the transfer after this refusal.
+    var isSkippable: Bool { isRefusal && (culprit == .row || culprit == .likelyRow) }
 
     /// Whether it is for ``Transfer/reject(_:_:)``.
     var concernsOneRow: Bool { if case .obstructed = verdict { true } else { isRefusal } }
@@ -118,7 +119,6 @@ final class Transfer: @unchecked Sendable {
     typealias Confirmations = [(row: Int, remark: RowRemark?)]
 
     let rows: [RowFrame]
-    let isTrial = false
     private(set) var isConfirmed: [Bool]
     /// Of single rows: a `permanent` or an `obstructed` verdict.
     private(set) var errors: [Int: ServerError] = [:]

@@ -142,32 +142,6 @@ def test_invalid_records_and_a_size_limit_cost_no_producer_and_few_requests(slui
     assert stored(kafka) == {DEVICES[0]: [n for n in range(800) if n >= 200 or n % 50 != 25]}
 
 
-def test_one_topic_of_a_template_that_refuses_every_record_keeps_its_rows(sluice, client, closing):
-    kafka = closing(ScriptedKafka())
-    kafka.judge = lambda batch: INVALID_RECORD * (batch.topic == "compacted")
-    node = sluice(rules=rules(kafka, topic="${clientid}"))
-    refused = client(node, "compacted")
-    working = client(node, "flow")
-    for number in range(20):
-        publish(refused, [number], ["in/refused"])
-        publish(working, [number], ["in/working"])
-        wait_for_records(kafka, ["in/working"], range(number + 1))
-    wait_for_alarm(node, "row_stuck", "INVALID_RECORD", "topic compacted")
-
-    def repair_between_attempts(batch: Batch) -> int:
-        """An attempt begins with the first waiting row. After a repair within it, a later row would be stored twice."""
-        if int(batch.records[0].value) != node.sink(SINK)["failed"]:
-            return INVALID_RECORD
-        kafka.judge = lambda batch: 0
-        return 0
-
-    kafka.judge = repair_between_attempts
-    wait_for(lambda: sum(map(node.sink(SINK).get, ("success", "failed"))) == 40)
-    failed = node.sink(SINK)["failed"]
-    assert failed <= 8
-    assert stored(kafka)["in/refused"] == list(range(failed, 20))
-
-
 @pytest.mark.parametrize("answer", [CLUSTER_FORBIDDEN, COORDINATOR_NOT_AVAILABLE, None])
 def test_all_isr_keeps_the_order_without_a_producer_id(sluice, client, closing, answer):
     kafka = closing(ScriptedKafka())

@@ -165,14 +165,15 @@ def test_max_packet_size_keeps_a_message_from_being_dropped_silently(bridge, cli
 
 
 @pytest.mark.parametrize("qos", [0, 1])
-def test_a_message_at_which_a_cloud_closes_the_connection_holds_up_no_other(bridge, client, closing, qos):
+def test_a_message_at_which_a_cloud_closes_the_connection_times_out(bridge, client, closing, qos):
     cloud = closing(Cloud(closes=lambda message: message.payload == b"bad" or message.topic == "up/in/refused"))
-    broker = bridge(cloud, qos=qos)
+    broker = bridge(cloud, qos=qos, retry={"initial": "20ms", "max": "100ms", "row_timeout": "100ms"})
     publisher = client(broker)
     broker.ask("sinks pause", SINK)
     publisher.publish_all("in/a", [*"0123", "bad", *"456"], 1)
-    publisher.publish_all("in/refused", [f"r{number}" for number in range(30)], 1)
-    publisher.publish_all("in/b", "789", 1)
+    for number, payload in enumerate("789"):
+        publisher.publish("in/refused", f"r{number}", qos=1)
+        publisher.publish("in/b", payload, qos=1)
     broker.ask("sinks resume", SINK)
     wait_for_counters(broker, SINK, success=10)
     arrived = collections.Counter(message.payload.decode() for message in cloud.taken)
@@ -180,7 +181,8 @@ def test_a_message_at_which_a_cloud_closes_the_connection_holds_up_no_other(brid
     assert letters(broker, 1)[0]["request"]["body"] == "bad"
     cloud.closes = lambda _: False
     wait_for_counters(broker, SINK, queuing=0, inflight=0)
-    assert (cloud.taken[-1].payload, broker.sink(SINK)["failed"] <= 9) == (b"r29", True)
+    # The topic's first row has timed out, and the others have waited aside.
+    assert ([message.payload for message in cloud.taken[-2:]], broker.sink(SINK)["failed"]) == ([b"r1", b"r2"], 2)
 
 
 def test_oversized_messages_in_a_row_do_not_block_their_topic(bridge, client, closing):

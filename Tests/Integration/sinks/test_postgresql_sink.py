@@ -124,7 +124,7 @@ def test_bad_rows_become_dead_letters_alone_and_are_replayed(start, client, data
 
 def test_bad_rows_in_a_row_become_dead_letters_when_a_good_one_follows(start, client, database, table):
     database.sql(f"CREATE TABLE {table} (n int)")
-    broker = start(f"INSERT INTO {table} VALUES (${{payload}})")
+    broker = start(f"INSERT INTO {table} VALUES (${{payload}})", retry={"row_timeout": "1s"})
     publish_as_one_batch(broker, client(broker), [f"x{n}" for n in range(300)] + ["1"])
     assert sorted(letter["response"].split('"')[1] for letter in letters(broker, 300)) == sorted(
         f"x{n}" for n in range(300)
@@ -370,7 +370,8 @@ def test_a_procedure_that_commits_runs_once_for_the_row_after_a_refused_one(star
 
 def test_a_row_that_exceeds_the_timeout_becomes_a_dead_letter(start, client, database, table):
     database.sql(f"CREATE TABLE {table} (n int)")
-    broker = start(f"INSERT INTO {table} SELECT 1 FROM pg_sleep(${{payload}})", timeout={"total": "1s"})
+    keys = {"timeout": {"total": "1s"}, "retry": {"row_timeout": "100ms"}}
+    broker = start(f"INSERT INTO {table} SELECT 1 FROM pg_sleep(${{payload}})", **keys)
     publish_as_one_batch(broker, client(broker), ["0", "100", "0", "0"])
     wait_for_counters(broker, SINK, success=3, failed=1)
     assert letters(broker, 1)[0]["cause"] == "SQLSTATE 57014"

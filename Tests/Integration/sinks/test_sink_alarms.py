@@ -13,13 +13,17 @@ def alarm(broker, name):
 
 
 @pytest.mark.parametrize(
-    "buffer, reason, line", [
+    "buffer, reason, line",
+    [
         (
-            "max_bytes: 64KB", "because the buffer is full",
+            "max_bytes: 64KB",
+            "because the buffer is full",
             "The action's buffer is full; rows were dropped and are lost.",
         ),
         ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Rows are older than the buffer's max_age"),
-    ], ids=["full", "old"])
+    ],
+    ids=["full", "old"],
+)
 def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buffer, reason, line):
     receiver = faulty_receiver()
     receiver.stop()
@@ -35,11 +39,11 @@ def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buf
 
 def test_rows_that_are_refused_for_good_are_an_alarm(sluice, client, faulty_receiver):
     """Also while the receiver takes others, so that the sink is connected."""
-    receiver = faulty_receiver(lambda request, number: 404)
+    receiver = faulty_receiver(lambda request, number: 410)
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     client(broker).publish("h/a", b'{"n":1}', qos=1)
     found = wait_for(lambda: alarm(broker, "rows_lost:http:hook"), 20, "the alarm")
-    assert "1 failed permanently" in found["message"] and "404" in found["message"]
+    assert "1 failed permanently" in found["message"] and "410" in found["message"]
 
 
 def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_receiver):

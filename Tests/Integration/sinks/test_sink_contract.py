@@ -124,7 +124,7 @@ def test_a_fault_of_all_rows_keeps_them_in_order_and_the_alarm_names_it(start, c
     wait_for_counters(broker, subject.sink, success=0, failed=0)
     subject.repair()
     wait_for_counters(broker, subject.sink, success=60, failed=0)
-    assert last_arrivals(subject.rows()) == numbers(0, 60)
+    assert subject.rows() == numbers(0, 60)
     wait_for(lambda: alarms(broker) == [])
 
 

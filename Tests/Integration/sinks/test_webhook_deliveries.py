@@ -15,7 +15,7 @@ def test_successes_do_not_push_a_failure_out_of_the_log(sluice, client, faulty_r
     rule = webhook_rule("hook", "h/#", receiver.url, select="id, payload.n as n").replace("/hook", '"/${n}"')
     broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker), 150)
-    wait_for(lambda: broker.sink("http:hook")["success"] == 149, 15, "149 deliveries")
+    wait_for(lambda: broker.sink("http:hook")["success"] == 150, 15, "150 deliveries")
     log = broker.ctl_json("actions", "deliveries", "http:hook")
     assert [entry["status"] for entry in log] == [200] * 100 + [302]
     assert (log[-1]["location"], log[-1]["message_id"]) == ("/login", receiver.seen[0].json["id"])

@@ -72,7 +72,8 @@ def test_a_conflict_is_retried_only_on_a_retry(send, faulty_receiver, statuses, 
 @pytest.mark.parametrize("follows", [True, False])
 def test_a_redirect_keeps_method_and_body_if_it_is_followed(send, faulty_receiver, follows):
     receiver = faulty_receiver(lambda request, _: (301, {"Location": "/a/"}) if request.path == "/a" else None)
-    wait_for_counter(send(receiver.url + "/a", follow_redirects=follows), "success" if follows else "failed", 1)
+    broker = send(receiver.url + "/a", follow_redirects=follows, retry={"max_attempts": 1})
+    wait_for_counter(broker, "success" if follows else "failed", 1)
     assert [(r.method, r.path, r.json) for r in receiver.accepted] == [("POST", "/a/", {"n": 0})] * follows
 
 
@@ -88,11 +89,11 @@ def test_a_login_page_after_a_redirect_is_no_delivery(send, faulty_receiver):
 def test_a_redirect_to_another_origin_or_in_a_circle_is_refused(send, faulty_receiver):
     other = faulty_receiver()
     receiver = faulty_receiver(lambda request, _: (307, {"Location": "/" if request.json["n"] else other.url}))
-    wait_for_counter(send(receiver.url + "/${n}", count=2, follow_redirects=3), "failed", 2)
+    wait_for_counter(send(receiver.url + "/${n}", count=2, follow_redirects=3, retry={"on_status": [503]}), "failed", 2)
     assert (len(receiver.seen), len(other.seen)) == (1 + 4, 0)
 
 
-def test_a_redirect_of_every_row_pauses_the_action_and_names_the_location(send, faulty_receiver):
+def test_a_redirect_of_every_row_keeps_the_rows_and_names_the_location(send, faulty_receiver):
     receiver = faulty_receiver(lambda *_: (307, {"Location": "/a/"}))
     broker = send(receiver.url + "/a", count=5)
     (alarm,) = wait_for(lambda: broker.ask("alarms activated"))

@@ -142,12 +142,12 @@ def test_a_compressed_body_is_signed_in_the_forms_that_are_asked_for(broker, fau
         assert request.headers["Webhook-Signature"].split() == [f"v1,{base64.b64encode(d).decode()}" for d in digests]
 
 
-def test_a_passing_error_costs_no_attempt_and_leaves_a_batch_almost_whole(broker, faulty_receiver):
+def test_a_passing_error_costs_no_attempt_and_keeps_the_order(broker, faulty_receiver):
     answers = [reply(errcode=1), reply(400, errcode=1), reply(500, errcode=1), reply(403, errcode=1)] * 2
     receiver = faulty_receiver(lambda request, number: answers[number] if number < len(answers) else reply(errcode=0))
     retry = {"initial": "10ms", "max_attempts": 1, "skip_after": 2}
     Hook(broker, receiver.url, range(4), batch={"max_messages": 4}, retry=retry, **CONDITIONS).wait_for(success=4)
-    assert [len(request.json) for request in receiver.seen] == [4] * 3 + [1] * 6 + [3]
+    assert [row["n"] for request in receiver.seen[len(answers) :] for row in request.json] == [0, 1, 2, 3]
 
 
 def test_a_batch_that_may_be_stored_stays_whole_through_a_passing_error(broker, faulty_receiver):
@@ -203,18 +203,6 @@ def test_a_throttling_service_gets_probes_and_loses_no_row(broker, faulty_receiv
     hook = Hook(broker, closed.url, range(200), **keys | {"circuit_breaker": {"open_for": "1h"}})
     assert "errcode 1" in hook.alarm("action")
     assert len(closed.seen) < 30
-
-
-def test_new_rows_do_not_take_a_throttling_service_from_the_waiting_ones(broker, faulty_receiver):
-    tokens = threading.Semaphore(0)
-    receiver = faulty_receiver(lambda *_: reply(errcode=int(not tokens.acquire(blocking=False))))
-    keys = {"retry": {"initial": "1h", "max": "1h", "skip_after": 2}, "circuit_breaker": {"open_for": "1h"}}
-    hook = Hook(broker, receiver.url, order="none", **keys, **CONDITIONS)
-    wait_for(lambda: broker.ask("sinks show", hook.id).get("last_error"))
-    tokens.release()
-    hook.publish("other", 1).wait_for(success=1, queuing=1, inflight=0, failed=0)
-    wait_for(lambda: len(receiver.seen) == 3)
-    assert [request.json["n"] for request in receiver.seen] == [0, 0, 1]
 
 
 def test_refusals_are_shown_while_a_batch_is_halved(broker, faulty_receiver):

@@ -4,6 +4,8 @@ package import RowQueue
 package enum RowRemark: Sendable {
     /// The server has accepted its statement, which changed nothing.
     case unaffected
+    /// The server has stored it in place of an earlier row.
+    case overwrote
     /// Its message had expired, so it was not sent.
     case expired
 }
@@ -56,6 +58,9 @@ package final class SinkBatch {
     }
 
     package func note(_ remark: RowRemark, of row: Int) { remarks[self[row].id] = remark }
+
+    /// Whether the delivery of this row shows that the receiver stores rows.
+    func wasStored(_ row: DeliveryID) -> Bool { remarks.isEmpty || remarks[row] ?? .overwrote == .overwrote }
 
     /// A batch without rows that has what this one knows about its attempts.
     var summary: SinkBatch {

@@ -231,8 +231,7 @@ final class DeliveryScheduler {
         let batch = delivery.batch
         report.hasDelivered = true
         destinations.succeeded(destination, now)
-        // A statement without effect does not show that the server stores rows.
-        guard batch.remarks.isEmpty || rows.contains(where: { batch.remarks[$0.frame.id] == nil }) else { return }
+        guard rows.contains(where: { batch.wasStored($0.frame.id) }) else { return }
         destination.acceptedAt = max(destination.acceptedAt, batch.startedAt)
         judge.noteAccepted(delivery.record, keys: rows.lazy.map(lanes.key(of:)), startedAt: batch.startedAt)
         retries.noteAcceptance(now)
@@ -322,7 +321,7 @@ final class DeliveryScheduler {
         _ trials: Trials, of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
         _ report: inout Report
     ) {
-        let isAccepted = verdict == .delivered && delivery.batch.remarks[delivery.batch[0].id] == nil
+        let isAccepted = verdict == .delivered && delivery.batch.wasStored(delivery.batch[0].id)
         trials.end(isAnswered: verdict.concernsRows, delivery, ledger)
         guard !isAccepted else {
             noteArrival(of: delivery.rows, in: delivery, at: destination, now, &report)

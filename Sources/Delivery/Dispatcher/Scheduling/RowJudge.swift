@@ -52,7 +52,7 @@ struct RowJudge {
 
     /// The trials for rows with an error about their content, between two accepted requests.
     private static let contentTrials = 32
-    private static let maxTrialsPerRound = 1024
+    private static let maxTrialsPerRound = 4096
     /// So many rows in a row may fail as invalid without evidence. More suggest that the server refuses everything.
     private static let maxUnproven = 8
     /// For this time, an accepted request shows that the receiver works.
@@ -117,7 +117,7 @@ struct RowJudge {
             if let key = rows.key { failedKeys[key, default: 0] += 1 }
             return Ruling(step: .fail(cause: nil), blame: .rows)
         }
-        if rows.count == 1, timeout > 0 { beginRoundIfDue(rows, &record, timeout: timeout, now) }
+        if rows.count == 1, timeout > 0, timeout < .max { beginRoundIfDue(rows, &record, timeout: timeout, now) }
         return trial(rows, &record) ?? retry(&record, blame, isStrike: isStrike, timeout: timeout)
     }
 
@@ -180,11 +180,12 @@ struct RowJudge {
     /// - Returns: the next step of the search for a batch's bad rows; nil if the batch is retried whole.
     private func search(_ record: FailureRecord, _ isLastAttempt: Bool, timeout: Int64, _ now: Int64) -> Step? {
         guard let fault = record.fault, fault.mayBeCausedByRows else { return nil }
-        // A receiver recognises a batch that it has stored by its idempotency key, but it would not recognise the halves.
-        guard fault.namesRequest, !record.mayBeStored else {
-            let isProven = record.strikes >= (record.isPart || isLastAttempt || fault == .denied ? 1 : 2)
-            let isSuspect = isProven || record.isPart && fault != .denied || now - record.firstFailure >= timeout
-            return isSuspect ? .halve : nil
+        guard fault.namesRequest, !(record.mayBeStored && settings.batchesAreRequests) || isLastAttempt else {
+            // A receiver recognises a batch that it has stored by its idempotency key, but it would not recognise the halves.
+            let hasStrikes = record.strikes >= (record.isPart || isLastAttempt || fault == .denied ? 1 : 2)
+            let isRefusedOften = fault.namesRequest && fault != .declined && record.failures > 3
+            let isSuspect = hasStrikes || isRefusedOften || record.isPart && fault != .denied
+            return isSuspect || now - record.firstFailure >= timeout ? .halve : nil
         }
         // The repetition ends a batch that was stored in spite of the error.
         let repeats = fault == .processing && record.failures == 1 && !record.isPart && !isLastAttempt
@@ -199,7 +200,9 @@ struct RowJudge {
         _ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64
     ) {
         let isAnswer = record.fault?.namesRequest == true
-        guard now - record.evidenceSince >= timeout, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
+        // A long run of invalid rows is more likely than a server that calls all rows invalid.
+        guard now - record.evidenceSince >= (record.fault == .invalid ? timeout / 15 : timeout),
+            now >= max(nextRound, record.nextRound), rows.laterRows > 0,
             isAnswer || rows.isNextRowForDestination
         else { return }
         let before = max(record.maxTriedRows, record.triedRows)

@@ -75,7 +75,7 @@ final class RowLedger {
         if replies { return holdForReply(frame, of: batch) }
         switch batch.remarks.isEmpty ? nil : batch.remarks[frame.id] {
         case nil: end(exit.deliver(frame, attempts: batch.attempt, status: batch.successStatus), use: frame.use)
-        case .unaffected: end(exit.deliverUnaffected(frame, attempts: batch.attempt), use: frame.use)
+        case .unaffected, .overwrote: end(exit.deliverUnaffected(frame, attempts: batch.attempt), use: frame.use)
         case .expired: drop(frame, by: .messageExpiry)
         }
     }
