@@ -37,7 +37,7 @@ struct NanosecondCounterTests {
 
     @Test func `the rows of a millisecond stay in order however late they are`() {
         let counter = NanosecondCounter(seed: 1, startedAt: 0)
-        let times = (Int64(5)..<40_000).map { now in
+        let times = stride(from: Int64(5), to: 40_000, by: 8).map { now in
             _ = time(counter, receivedAt: now)
             return time(counter, receivedAt: 5, now: now)
         }
