@@ -241,9 +241,13 @@ package final class HTTPTransfer {
         if restartIfOutOfRepeats(code) { return }
         if exchange(&isMonitored, with: false) { connector.uploads.remove(self, isAnswered: code == CURLE_OK) }
         let response = HTTPResponse(easy: easy, status: status, body: received.bytes, failure: failure(code))
-        // The pool's other connections may be dead too, and libcurl would keep using a multiplexed one that has gone silent.
-        let hasTimedOut = code == CURLE_OPERATION_TIMEDOUT && (repeats.hasConnected || connector.endpoint.mayMultiplex)
-        if hasTimedOut || response.failure?.isStaleConnection == true { pool?.isRetired = true }
+        if let failure = response.failure {
+            // The pool's other connections may be dead too.
+            let suspectsOthers = failure.isStaleConnection || failure.isTimeout && repeats.hasConnected
+            // libcurl would keep using a multiplexed connection that has gone silent or was closed.
+            let isKept = connector.endpoint.mayMultiplex && (failure.isTimeout || failure.cause == .closed)
+            if suspectsOthers || isKept { pool?.isRetired = true }
+        }
         if response.status != nil, connector.endpoint.mayMultiplex { connector.multiplexes = response.isHTTP2 }
         pool?.remove(easy)
         pool = nil
