@@ -13,17 +13,13 @@ def alarm(broker, name):
 
 
 @pytest.mark.parametrize(
-    "buffer, reason, line",
-    [
+    "buffer, reason, line", [
         (
-            "max_bytes: 64KB",
-            "because the buffer is full",
+            "max_bytes: 64KB", "because the buffer is full",
             "The action's buffer is full; rows were dropped and are lost.",
         ),
         ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Rows are older than the buffer's max_age"),
-    ],
-    ids=["full", "old"],
-)
+    ], ids=["full", "old"])
 def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buffer, reason, line):
     receiver = faulty_receiver()
     receiver.stop()

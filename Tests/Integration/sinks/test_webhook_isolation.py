@@ -1,6 +1,7 @@
 """A failing tenant, row or sink does not stop the others."""
 
 import json
+import random
 
 import pytest
 
@@ -100,6 +101,47 @@ def test_a_failing_batch_is_split_and_its_bad_row_skipped(sluice, client, faulty
     wait_for(lambda: publish(other, [0]) or len(arrived(receiver, "poisoned")) == 15, 30)
     assert arrived(receiver, "poisoned") == [n for n in range(16) if n != 3]
     assert [(group["cause"], group["count"]) for group in node.ctl_json("dlq", "list")] == [("skipped", 1)]
+
+
+@pytest.mark.parametrize("path", ["/", "/${clientid}"])
+def test_an_instance_that_fails_at_random_costs_no_row_and_no_order(sluice, client, faulty_receiver, path):
+    dice = random.Random(1)
+    receiver = faulty_receiver(lambda *_: dice.choice([404, 500, 502, None, None, None]))
+    node = sluice(rules=rule(receiver.url + path))
+    for name in "abcde":
+        publish(client(node, name), range(30))
+    wait_for(lambda: len(receiver.accepted) == 150)
+    assert [arrived(receiver, name) for name in "abcde"] == [list(range(30))] * 5
+
+
+@pytest.mark.parametrize(
+    "retry, cause",
+    [
+        ({"row_timeout": "200ms"}, "HTTP 404"),
+        ({"max_attempts": 3}, "max_attempts"),
+        ({"on_status": [503]}, "HTTP 404"),
+        ({"on_status": [404], "row_timeout": "200ms"}, "HTTP 404"),
+    ],
+)
+def test_the_settings_end_a_row_that_always_gets_404(sluice, client, faulty_receiver, retry, cause):
+    receiver = faulty_receiver(lambda request, number: refuse_poison(request, number) and 404)
+    node = sluice(rules=rule(receiver.url, retry=retry))
+    publish(client(node, "poisoned"), range(6))
+    wait_for(lambda: arrived(receiver, "poisoned") == [0, 1, 2, 4, 5])
+    groups = wait_for(lambda: node.ctl_json("dlq", "list"))
+    assert [(group["cause"], group["count"]) for group in groups] == [(cause, 1)]
+
+
+def test_a_429_with_retry_after_pauses_other_clients_too(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, number: None if number else (429, {"Retry-After": "3600"}))
+    node = sluice(rules=rule(receiver.url))
+    publish(client(node, "first"), [0])
+    wait_for(lambda: node.ask("sinks show", SINK).get("last_error"))
+    publish(client(node, "second"), [0])
+    wait_for(lambda: node.sink(SINK)["queuing"] == 2 and "breaker: " in node.ctl("actions", "show", "r").stdout)
+    assert len(receiver.seen) == 1
+    node.ctl("actions", "retry", "r")
+    wait_for(lambda: len(receiver.accepted) == 2)
 
 
 def test_a_full_sink_pauses_only_its_own_rules_publishers(sluice, client, faulty_receiver):
