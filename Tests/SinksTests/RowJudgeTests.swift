@@ -153,6 +153,29 @@ extension Verdict {
         #expect(longestWait(model) < .second)
     }
 
+    @Test func `an outage after two bad rows costs their key no other row`() {
+        let model = model()
+        model.receiver = { [unowned model] rows, time in
+            let isDown = model.deadLetters.count == 2 && time < 30 * minute
+            return isDown ? .unavailable : rows[0].number < 2 ? .notFound : .delivered
+        }
+        for _ in 0..<20 { model.publish(key: 0) }
+        keepPublishing(model, for: 35 * minute)
+        #expect(model.deadLetters.count == 2 && model.queuedRows == 0)
+    }
+
+    @Test func `a key with bad rows goes on when the other keys have fallen silent`() {
+        let model = model()
+        var bad: Set = [0, 1]
+        model.receiver = { rows, _ in bad.contains(rows[0].number) ? .notFound : .delivered }
+        for _ in 0..<2 { model.publish(key: 0) }
+        keepPublishing(model, for: 25 * minute)
+        bad.insert(model.published.count)
+        for _ in 0..<2 { model.publish(key: 0) }
+        model.run(for: timeout)
+        #expect(model.deadLetters.count == 3 && model.queuedRows == 0)
+    }
+
     @Test func `a long run of invalid rows holds up the only key for minutes`() {
         let model = model()
         model.receiver = { rows, _ in rows[0].number < 200 ? .invalid : .delivered }

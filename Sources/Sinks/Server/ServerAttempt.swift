@@ -86,9 +86,10 @@ final class ServerAttempt {
 
     private func take(_ result: TransferResult) {
         confirm(result)
+        let lastStored = result.confirmed.last { batch.wasStored(batch[$0].id) } ?? -1
         for (row, error) in result.refusals {
             // The server has stored a later row together with this refusal, so it does not refuse all rows.
-            if error.culprit == .row || error.culprit == .likelyRow && row < result.confirmed.last ?? -1 {
+            if error.culprit == .row || error.culprit == .likelyRow && row < lastStored {
                 fail(row, error)
             } else if row < suspect?.row ?? .max {
                 suspect = (row, record([row], error.inDoubt))

@@ -60,7 +60,7 @@ package final class SinkBatch {
     package func note(_ remark: RowRemark, of row: Int) { remarks[self[row].id] = remark }
 
     /// Whether the delivery of this row shows that the receiver stores rows.
-    func wasStored(_ row: DeliveryID) -> Bool { remarks.isEmpty || remarks[row] ?? .overwrote == .overwrote }
+    package func wasStored(_ row: DeliveryID) -> Bool { remarks.isEmpty || remarks[row] ?? .overwrote == .overwrote }
 
     /// A batch without rows that has what this one knows about its attempts.
     var summary: SinkBatch {

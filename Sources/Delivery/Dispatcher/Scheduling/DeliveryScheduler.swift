@@ -241,13 +241,13 @@ final class DeliveryScheduler {
 
     private func situation(of delivery: Delivery, at destination: Destination) -> RowJudge.Situation {
         let first = delivery.rows[0]
-        let later = lanes.lane(behind: first)?.rows
+        let lane = lanes.lane(heldBy: first)
         return RowJudge.Situation(
             count: delivery.rows.count,
             key: settings.order.isOrdered || destinations.areSeveral ? lanes.key(of: first) : nil,
             queuedAt: delivery.queuedAt, destinationAcceptedAt: destination.acceptedAt,
-            hasOtherRows: destination.ready.first != nil, laterRows: later?.count ?? 0,
-            isNextRowForDestination: later?.first?.destination == first.destination)
+            hasOtherRows: destination.ready.first != nil, laterRows: lane.map(lanes.sendableRows) ?? 0,
+            isNextRowForDestination: lane?.rows.first?.destination == first.destination)
     }
 
     private func apply(
@@ -280,7 +280,7 @@ final class DeliveryScheduler {
             if delivery.record.isObstructed { lanes.divert(delivery) }
             retries.add(
                 delivery, until: max(asked, now.addingSaturating(delay)), isServerPaced: asked > 0,
-                awaitsAcceptance: ruling.awaitsAcceptance)
+                awaitsAcceptance: ruling.awaitsAcceptance && asked == 0)
         case .pause:
             // An open breaker times the probes. Otherwise a success of other rows ends the wait.
             let delay = destination.breaker.isClosed ? settings.breaker.openFor.nanoseconds : 0
@@ -310,11 +310,12 @@ final class DeliveryScheduler {
 
     /// A trial that cannot follow at once is left out, since the receiver may have recovered meanwhile.
     private func startTrial(of delivery: Delivery, _ now: Int64) {
-        guard let trials = delivery.trials, let dueAt = trials.dueAt.take(),
-            now - max(dueAt, window.rateLimitEnd) < .second,
-            let lane = lanes.lane(behind: delivery.rows[0])
-        else { return }
-        trials.start(in: lane, delivery.batch, ledger)
+        guard let trials = delivery.trials, let dueAt = trials.dueAt.take() else { return }
+        if now - max(dueAt, window.rateLimitEnd) < .second, let lane = lanes.lane(heldBy: delivery.rows[0]) {
+            trials.start(in: lane, delivery.batch, ledger)
+        }
+        // It counts all the same, so that the round ends.
+        if !trials.isRunning { delivery.record.triedRows += 1 }
     }
 
     private func endTrial(
@@ -338,7 +339,7 @@ final class DeliveryScheduler {
         lastFailure = delivery.record.verdict?.reason
         fail(first.frame, cause: nil, of: delivery.batch)
         _ = delivery.markEnded(0)
-        while let lane = lanes.lane(behind: first), let row = lane.rows.first,
+        while let lane = lanes.lane(heldBy: first), let row = lane.rows.first,
             let request = delivery.trials?.requests[row.frame.id]
         {
             let isDelivered = request.lastAttempt?.verdict == .delivered

@@ -32,7 +32,7 @@ struct FailureRecord {
     var mayBeAtFault: Bool { fault?.mayBeCausedByRows ?? isObstructed }
 
     mutating func note(_ verdict: Verdict, _ now: Int64) {
-        // Only the first lost connection is retried at once, since the rows themselves may end each one.
+        // The second lost connection in a row gets a delay, since the rows themselves may end each one.
         let next = verdict.fault == .staleConnection && fault == .staleConnection ? .noResponse : verdict.fault
         // One strike decides about these faults, so it has to follow a failure of the same kind.
         if failures == 0 || next != fault && (next == .denied || next?.namesContent == true) { forgetEvidence(now) }

@@ -36,7 +36,7 @@ final class Lane {
     var isSide = false
     /// Of a side lane: the key of the lane whose first row cannot join it while it has deferred rows.
     var blockedLane: UInt64?
-    /// So many of its first rows stay in memory while it is held, since they have had a trial.
+    /// The number of the lane's first rows that have had a trial. They stay in memory.
     var triedRows = 0
     /// It has had so many rows that it is not worth reusing.
     var isLarge = false

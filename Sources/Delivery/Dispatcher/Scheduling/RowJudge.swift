@@ -17,7 +17,7 @@ struct RowJudge {
         let destinationAcceptedAt: Int64
         /// Whether rows of other keys are ready to be sent.
         let hasOtherRows: Bool
-        /// The rows that wait behind them, as far as they are in memory.
+        /// The number of the key's later rows that could have a trial.
         let laterRows: Int
         let isNextRowForDestination: Bool
     }
@@ -71,8 +71,10 @@ struct RowJudge {
     private var contentTrialsLeft = RowJudge.contentTrials
     /// No key begins a round of trials before this time, unless a request is accepted.
     private var nextRound = Int64.min
-    /// For each key, the number of rows that were found at fault since its last accepted one.
-    private var failedKeys: [UInt64: Int] = [:]
+    /// For each key, the number of rows that were found at fault since its last accepted one, and their fault.
+    private var failedKeys: [UInt64: (rows: Int, fault: Verdict.Fault)] = [:]
+    /// The fault for which a batch was last halved.
+    private var searchedFault: Verdict.Fault?
 
     init(_ settings: WorkerSettings, random: RandomSource) {
         self.settings = settings
@@ -101,6 +103,7 @@ struct RowJudge {
         if !verdict.isPause || isSuspect && record.fault != .declined { record.attempts += 1 }
         let isLastAttempt = record.attempts >= settings.retry.maxAttempts ?? .max
         if rows.count > 1, settings.judgesRows, let step = search(record, isLastAttempt, timeout: timeout, now) {
+            if step == .halve { searchedFault = record.fault }
             return Ruling(step: step, blame: .rows)
         }
         if record.failures == 1, timeout > 0 { failingRows += 1 }
@@ -114,10 +117,11 @@ struct RowJudge {
         if rows.count == 1, isProven(rows, record, isStrike: isStrike, timeout: timeout) {
             assert(acceptedAt > .min, "Only an accepted request is evidence against a row.")
             if failedKeys.count >= Self.maxFailedKeys { failedKeys = [:] }
-            if let key = rows.key { failedKeys[key, default: 0] += 1 }
+            if let key = rows.key, let fault = record.fault, fault.namesRequest {
+ failedKeys[key] = (failedRows(before: rows, record) + 1, fault) }
             return Ruling(step: .fail(cause: nil), blame: .rows)
         }
-        if rows.count == 1, timeout > 0, timeout < .max { beginRoundIfDue(rows, &record, timeout: timeout, now) }
+        if rows.count == 1, timeout < .max { beginRoundIfDue(rows, &record, timeout: timeout, now) }
         return trial(rows, &record) ?? retry(&record, blame, isStrike: isStrike, timeout: timeout)
     }
 
@@ -141,11 +145,13 @@ struct RowJudge {
             record.isPaused || settings.retry.timesOutRetriedRows,
             let timeout = settings.retry.rowTimeout?.nanoseconds
         else { return .max }
-        switch rows.key.flatMap({ failedKeys[$0] }) {
-        case nil: return timeout
-        case 1: return timeout / 3
-        default: return 0
-        }
+        return [timeout, timeout / 3, 0][min(2, failedRows(before: rows, record))]
+    }
+
+    /// The number of the key's rows that have just failed in the same way.
+    private func failedRows(before rows: Situation, _ record: FailureRecord) -> Int {
+        guard let key = rows.key, let failed = failedKeys[key], failed.fault == record.fault else { return 0 }
+        return failed.rows
     }
 
     private func acceptedAt(for rows: Situation, _ record: FailureRecord) -> Int64 {
@@ -184,7 +190,7 @@ struct RowJudge {
             // A receiver recognises a batch that it has stored by its idempotency key, but it would not recognise the halves.
             let hasStrikes = record.strikes >= (record.isPart || isLastAttempt || fault == .denied ? 1 : 2)
             let isRefusedOften = fault.namesRequest && fault != .declined && record.failures > 3
-            let isSuspect = hasStrikes || isRefusedOften || record.isPart && fault != .denied
+            let isSuspect = hasStrikes || isRefusedOften || record.isPart && fault == searchedFault && fault != .denied
             return isSuspect || now - record.firstFailure >= timeout ? .halve : nil
         }
         // The repetition ends a batch that was stored in spite of the error.
@@ -200,8 +206,10 @@ struct RowJudge {
         _ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64
     ) {
         let isAnswer = record.fault?.namesRequest == true
+        let full = settings.retry.rowTimeout?.nanoseconds ?? .max
         // A long run of invalid rows is more likely than a server that calls all rows invalid.
-        guard now - record.evidenceSince >= (record.fault == .invalid ? timeout / 15 : timeout),
+        let pause = record.fault == .invalid ? full / 15 : max(timeout, full / 3)
+        guard now - record.evidenceSince >= pause,
             now >= max(nextRound, record.nextRound), rows.laterRows > 0,
             isAnswer || rows.isNextRowForDestination
         else { return }

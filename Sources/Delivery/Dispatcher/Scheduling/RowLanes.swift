@@ -236,7 +236,13 @@ final class RowLanes {
     }
 
     /// The lane that a row of a batch holds up.
-    func lane(behind row: QueuedRow) -> Lane? { isOrdered ? lanes[key(of: row)] : nil }
+    func lane(heldBy row: QueuedRow) -> Lane? { isOrdered ? lanes[key(of: row)] : nil }
+
+    /// The number of a lane's first rows in memory that would not overtake a side lane.
+    func sendableRows(of lane: Lane) -> Int {
+        guard sideLanes > 0, !lane.isSide else { return lane.rows.count }
+        return lane.rows.firstIndex { lanes[sideKey(of: $0.frame)] != nil } ?? lane.rows.count
+    }
 
     /// Lets the lanes of these rows give again, unless they have a row among the others. The frames must still be valid.
     func release(_ rows: [QueuedRow], except others: [QueuedRow] = []) {
