@@ -108,6 +108,7 @@ struct InfluxDBAnswers {
                     : response.connectError.map { "cannot connect: \($0)" } ?? reason)
         }
         return ServerError(
-            verdict: .retryable(reason: isTimeout ? "the server did not answer in time" : reason, fault: .noResponse))
+            verdict: .retryable(
+                reason: isTimeout ? "the server did not answer in time" : reason, fault: response.faultWithoutStatus))
     }
 }

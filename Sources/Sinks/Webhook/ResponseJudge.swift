@@ -2,6 +2,13 @@ import Dispatcher
 import HTTPClient
 import RuleEngine
 
+extension HTTPResponse {
+    var faultWithoutStatus: Verdict.Fault {
+        failure?.isConnectFailure == true
+            ? .noConnection : failure?.isStaleConnection == true ? .staleConnection : .noResponse
+    }
+}
+
 /// Classifies a response. A final status decides, whatever happened to the transfer afterwards.
 /// Confined to the HTTP loop's thread.
 final class ResponseJudge {
@@ -107,7 +114,6 @@ final class ResponseJudge {
         if let cause = setupFaults.cause(of: response) { return .paused(reason: cause, fault: .noConnection) }
         let reason = response.failure?.reason ?? "the response has no final status"
         let isRetried = policy.retriesTransportFailures && response.failure?.isInvalidRequest != true
-        let fault: Verdict.Fault = response.failure?.isConnectFailure == true ? .noConnection : .noResponse
-        return isRetried ? .retryable(reason: reason, fault: fault) : .permanent(reason: reason)
+        return isRetried ? .retryable(reason: reason, fault: response.faultWithoutStatus) : .permanent(reason: reason)
     }
 }

@@ -181,7 +181,8 @@ final class Destinations {
     func succeeded(_ destination: Destination, _ now: Int64) {
         destination.hasAnswered = true
         if areSeveral { noteSuccess(of: destination.key, now) }
-        let wasPaused = destination.failure.map { $0.verdict.isPause && $0.verdict.fault?.namesRequest != true } ?? false
+        let wasPaused =
+            destination.failure.map { $0.verdict.isPause && $0.verdict.fault?.namesRequest != true } ?? false
         destination.failure = nil
         if destination.breaker.succeeded() || wasPaused { destination.hurry(now, overridesServer: false) }
         let ended = exchange(&outage, with: Outage())

@@ -118,7 +118,8 @@ struct RowJudge {
             assert(acceptedAt > .min, "Only an accepted request is evidence against a row.")
             if failedKeys.count >= Self.maxFailedKeys { failedKeys = [:] }
             if let key = rows.key, let fault = record.fault, fault.namesRequest {
- failedKeys[key] = (failedRows(before: rows, record) + 1, fault) }
+                failedKeys[key] = (failedRows(before: rows, record) + 1, fault)
+            }
             return Ruling(step: .fail(cause: nil), blame: .rows)
         }
         if rows.count == 1, timeout < .max { beginRoundIfDue(rows, &record, timeout: timeout, now) }
