@@ -61,7 +61,7 @@ def start(sluice, client, database):
 @pytest.mark.parametrize("bad", [0, -1, '"text"', "null"], ids=["duplicate", "check", "type", "null"])
 def test_bad_rows_take_no_round_trips_of_their_own(start, database, closing, bad):
     link = closing(DistantLink(database.port, 0.02))
-    action = start(port=link.port)
+    action = start(sql="INSERT INTO @ (n, at) VALUES (${payload.n}, CURRENT_TIMESTAMP)", port=link.port)
     # The login's round trips do not count.
     action.send([0], success=1)
     limit = link.trips + 90
