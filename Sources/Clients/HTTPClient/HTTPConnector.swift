@@ -6,7 +6,7 @@ import Buffers
 package final class HTTPConnector {
     package let endpoint: HTTPEndpoint
     /// Whether the last response came over a shared HTTP/2 connection.
-    var multiplexes = false
+    package internal(set) var multiplexes = false
     var uploadAllowance = UploadAllowance()
     private let loop: HTTPLoop
     private var pool: ConnectionPool?

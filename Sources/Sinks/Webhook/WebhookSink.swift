@@ -20,8 +20,6 @@ final class WebhookSink: Sink {
     private var requests: [WebhookRequest] = []
     private var idle: [WebhookRequest] = []
     private var probing: HTTPTransfer?
-    /// Whether the last response came over a shared HTTP/2 connection.
-    private var multiplexes = false
 
     /// A condition needs the whole body, and a bulk API lists every row in it.
     private static let maxConditionBodyBytes = 4 << 20
@@ -42,7 +40,7 @@ final class WebhookSink: Sink {
         }
     }
 
-    var maxInflight: Int { multiplexes ? .max : settings.poolSize ?? .max }
+    var maxInflight: Int { connector.multiplexes ? .max : settings.poolSize ?? .max }
 
     var connectsOnOpen: Bool { false }
 
@@ -166,7 +164,6 @@ final class WebhookSink: Sink {
             attempt.received = ReceivedResponse(response, attempt.verdict, maxBytes: reply.maxBytes, mask: mask)
         }
         if response.status != 200 { attempt.rawLocation = response.header("location").map { String($0.prefix(2048)) } }
-        if response.status != nil, connector.endpoint.mayMultiplex { multiplexes = response.isHTTP2 }
         guard attempt.verdict != .delivered else { return conclude(attempt, request, batch) }
         if let url = redirectTarget(response, request) {
             if response.status == 302 || response.status == 307 { request.wasRedirectedTemporarily = true }

@@ -1,7 +1,7 @@
 import RowQueue
 import Synchronization
 
-/// Numbers a node's rows within each millisecond, for all its shards and actions. Any thread; the lock covers a few instructions.
+/// Numbers a node's rows within each millisecond, for all its shards and actions. Any thread may use it, without a lock.
 ///
 ///     0 ..< 650,000            recent messages, with a lane of 10,000 for each node
 ///     650,000 ..< 800,000      older messages, as in a replay
@@ -9,7 +9,9 @@ import Synchronization
 ///
 /// No number of a lane is given twice. The other two parts are counted through from a random start, so their numbers repeat
 /// only after a full turn, or by chance on another node.
-package final class NanosecondCounter: Sendable {
+///
+/// `@unchecked Sendable`: it owns the memory of its atomic counts.
+package final class NanosecondCounter: @unchecked Sendable {
     /// So many nodes can be linked.
     private static let lanes = 65
     private static let laneWidth: UInt32 = 10_000
@@ -20,14 +22,14 @@ package final class NanosecondCounter: Sendable {
     /// A stored nanosecond has 32 bits.
     private static let maxCarry: Int64 = 4000
 
-    private struct State {
-        var lane: Int
-        /// By the millisecond's remainder. An entry's millisecond only rises. Empty until the first row.
-        var recent: [(millisecond: Int64, next: UInt32)] = []
-        var older: (millisecond: Int64, last: UInt32)
-    }
+    /// A count has a millisecond above so many bits, and a nanosecond in them.
+    private static let nanosecondBits: Int64 = 20
 
-    private let state: Mutex<State>
+    private let lane: Atomic<Int>
+    /// Each has the last number of a recent millisecond, at the millisecond's remainder. Its millisecond only rises.
+    private let recent = UnsafeMutablePointer<Atomic<Int64>>.allocate(capacity: NanosecondCounter.history)
+    /// It has the last number that an older message got.
+    private let older: Atomic<Int64>
     private let seed: UInt64
     private let startedAt: Int64
 
@@ -37,8 +39,12 @@ package final class NanosecondCounter: Sendable {
     package init(seed: UInt64, startedAt: Int64) {
         self.seed = seed
         self.startedAt = startedAt
-        state = Mutex(State(lane: Int(seed % UInt64(Self.lanes)), older: (.min, Self.number(seed, in: Self.older))))
+        lane = Atomic(Int(seed % UInt64(Self.lanes)))
+        older = Atomic(Int64(Self.number(seed, in: Self.older)))
+        for index in 0..<Self.history { (recent + index).initialize(to: Atomic(.min)) }
     }
+
+    deinit { recent.deallocate() }
 
     /// A node gets the first free lane from the one that its id points at. So a change of members rarely moves another node, and
     /// then to a lane that has become free.
@@ -49,7 +55,7 @@ package final class NanosecondCounter: Sendable {
             let first = Int(id % UInt64(Self.lanes))
             taken.append(((first..<first + Self.lanes).map { $0 % Self.lanes }).first { !taken.contains($0) } ?? first)
         }
-        state.withLock { $0.lane = taken[seniors.count] }
+        lane.store(taken[seniors.count], ordering: .relaxed)
     }
 
     /// For a row that no shard has numbered, such as another action's dead letter. A shard's rows have consecutive ids.
@@ -61,34 +67,50 @@ package final class NanosecondCounter: Sendable {
         if let number = event.resultNumber { return Self.number(number, in: Self.results) }
         let millisecond = event.messageTime.milliseconds
         let isBeforeStart = millisecond < startedAt && startedAt <= event.timestamp
-        return state.withLock { state in
-            (isBeforeStart ? nil : nextInLane(millisecond, &state)) ?? nextOlder(millisecond, &state)
-        }
+        return (isBeforeStart ? nil : nextInLane(millisecond)) ?? nextOlder(millisecond)
     }
 
-    /// Nil if the millisecond's count is forgotten.
-    private func nextInLane(_ first: Int64, _ state: inout State) -> UInt32? {
-        if state.recent.isEmpty { state.recent = Array(repeating: (.min, 0), count: Self.history) }
+    /// - Returns: nil if the millisecond's count is forgotten.
+    private func nextInLane(_ first: Int64) -> UInt32? {
         for carry in 0...Self.maxCarry {
             let millisecond = first &+ carry
-            let index = Int(truncatingIfNeeded: millisecond) & (Self.history - 1)
-            if state.recent[index].millisecond < millisecond {
-                let random = withUnsafeBytes(of: millisecond) { stableHash($0, seed: seed) }
-                state.recent[index] = (millisecond, Self.number(random, in: 0..<Self.laneWidth / 2))
+            var isForgotten = false
+            let count = Self.advance(recent[Int(truncatingIfNeeded: millisecond) & (Self.history - 1)], to: millisecond)
+            { known, last in
+                isForgotten = known > millisecond
+                guard known < millisecond else { return isForgotten || last + 1 == Self.laneWidth ? nil : last + 1 }
+                return Self.number(
+                    withUnsafeBytes(of: millisecond) { stableHash($0, seed: seed) }, in: 0..<Self.laneWidth / 2)
             }
-            guard state.recent[index].millisecond == millisecond else { break }
-            guard state.recent[index].next < Self.laneWidth else { continue }
-            defer { state.recent[index].next += 1 }
-            return UInt32(carry) * 1_000_000 + UInt32(state.lane) * Self.laneWidth + state.recent[index].next
+            if isForgotten { break }
+            if let count {
+                return UInt32(carry) * 1_000_000 + UInt32(lane.load(ordering: .relaxed)) * Self.laneWidth + count
+            }
         }
         return nil
     }
 
-    /// It turns early and between two milliseconds if it can, so that the rows of one stay in order.
-    private func nextOlder(_ millisecond: Int64, _ state: inout State) -> UInt32 {
-        let end = Self.older.upperBound - (millisecond == state.older.millisecond ? 0 : Self.laneWidth)
-        state.older = (millisecond, state.older.last + 1 < end ? state.older.last + 1 : Self.older.lowerBound)
-        return state.older.last
+    /// The count turns early and between two milliseconds if it can, so that the rows of one stay in order.
+    private func nextOlder(_ millisecond: Int64) -> UInt32 {
+        Self.advance(older, to: millisecond) { known, last in
+            let end = Self.older.upperBound - (millisecond == known ? 0 : Self.laneWidth)
+            return last + 1 < end ? last + 1 : Self.older.lowerBound
+        } ?? Self.older.lowerBound
+    }
+
+    /// Replaces a count's number by the next, unless that is nil.
+    private static func advance(
+        _ count: borrowing Atomic<Int64>, to millisecond: Int64,
+        _ next: (_ millisecond: Int64, _ last: UInt32) -> UInt32?
+    ) -> UInt32? {
+        var known = count.load(ordering: .relaxed)
+        while let number = next(known >> nanosecondBits, UInt32(known & (1 << nanosecondBits - 1))) {
+            let desired = millisecond << nanosecondBits | Int64(number)
+            let (isExchanged, found) = count.compareExchange(expected: known, desired: desired, ordering: .relaxed)
+            if isExchanged { return number }
+            known = found
+        }
+        return nil
     }
 
     private static func number(_ count: UInt64, in part: Range<UInt32>) -> UInt32 {
