@@ -176,6 +176,15 @@ extension Verdict {
         #expect(model.deadLetters.count == 3 && model.queuedRows == 0)
     }
 
+    @Test func `bad rows that fill the memory time out without further evidence`() {
+        let model = model(order: .none) { $0.memoryBytes = 1000 }
+        model.receiver = { rows, _ in rows[0].key == 0 ? .notFound : .delivered }
+        for _ in 0..<9 { model.publish(key: 0) }
+        keepPublishing(model, for: minute)
+        model.run(for: timeout + minute)
+        #expect(!model.deadLetters.isEmpty)
+    }
+
     @Test func `a long run of invalid rows holds up the only key for minutes`() {
         let model = model()
         model.receiver = { rows, _ in rows[0].number < 200 ? .invalid : .delivered }

@@ -102,7 +102,7 @@ package final class MySQLSession {
         guard failed == 0 else { throw handle.error }
     }
 
-    /// Of the oldest statement that is unanswered. Until all are answered, the session can only send.
+    /// Reads the answer to the oldest unanswered statement. Until all are answered, the session can only send.
     package func nextAnswer() throws(MySQLError) -> MySQLResults.Result { try MySQLResults(of: nil, handle).answer() }
 
     /// Lets the text of ``results(of:)`` have several statements.

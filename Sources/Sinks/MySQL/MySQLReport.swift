@@ -22,7 +22,7 @@ final class MySQLReport: @unchecked Sendable {
         var table = MySQLTable()
         /// Of the last connection that may have sent rows.
         var process: MySQLDatabase.Process?
-        /// Of the job's committed transactions, from the first row on.
+        /// These are the results of the job's committed transactions, from the first row on.
         var results: [RowResult] = []
         var end: End?
         /// The job may end without its other rows.
@@ -108,7 +108,7 @@ final class MySQLReport: @unchecked Sendable {
         guard goesOn else { throw MySQLError(.connection, "the connection was closed") }
     }
 
-    /// Nil if no row after these may be stored.
+    /// - Returns: the error of these rows, or nil if no later row may be stored.
     func skippable(_ refusal: MySQLRefusal, of rows: Range<Int>, in job: MySQLJob, _ table: MySQLTable) -> ServerError?
     {
         let error = monitor.withLock { isClosed ? nil : MySQLErrors.judge(refusal, of: job.transfer.rows[rows], table) }

@@ -152,7 +152,7 @@ final class StatementRun {
         return UnansweredCommit(transaction: transaction, rows: Dictionary(rows) { first, _ in first })
     }
 
-    /// Nil if no later row may be stored, or if this one may succeed in its own transaction.
+    /// - Returns: the row's error; nil if no later row may be stored, or if this one may succeed in its own transaction.
     func skippableRefusal(_ cause: PostgreSQLError, of row: Int) -> ServerError? {
         let error = PostgreSQLErrors.judge(cause, of: transfer.rows[row...row], statement)
         let mayNeedOwnTime = session.timeUse?.value.mayRefuse(statement) == true

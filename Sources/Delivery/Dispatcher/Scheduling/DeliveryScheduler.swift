@@ -80,8 +80,8 @@ final class DeliveryScheduler {
             !hasNewRows || !destination.owesTurnToNewRows || retry.trials?.dueAt != nil
         {
             retries.remove(retry)
-            // The first half of a batch has no failure. Halving it before the second one soon shows an outage.
-            destination.owesTurnToNewRows = retry.record.failures > 0
+            // A search for bad rows goes on until a row is alone, which soon shows an outage.
+            destination.owesTurnToNewRows = retry.record.failures > 0 || retry.rows.count == 1
             startTrial(of: retry, now)
             return retry
         }
@@ -247,7 +247,8 @@ final class DeliveryScheduler {
             key: settings.order.isOrdered || destinations.areSeveral ? lanes.key(of: first) : nil,
             queuedAt: delivery.queuedAt, destinationAcceptedAt: destination.acceptedAt,
             hasOtherRows: destination.ready.first != nil, laterRows: lane.map(lanes.sendableRows) ?? 0,
-            isNextRowForDestination: lane?.rows.first?.destination == first.destination)
+            isNextRowForDestination: lane?.rows.first?.destination == first.destination,
+            isMemoryFull: retries.waitingBytes > settings.memoryBytes / 2)
     }
 
     private func apply(

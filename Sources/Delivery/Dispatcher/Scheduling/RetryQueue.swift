@@ -1,6 +1,7 @@
 /// The batches that wait for a retry. Times are monotonic nanoseconds. Confined to the worker's thread.
 final class RetryQueue {
     private(set) var waiting = DeliverySet()
+    private(set) var waitingBytes = 0
 
     private let destinations: Destinations
     /// The batches that are due as soon as the receiver accepts a request.
@@ -12,12 +13,14 @@ final class RetryQueue {
         delivery.retryAt = time
         delivery.isServerPaced = isServerPaced
         waiting.insert(delivery)
+        waitingBytes += delivery.bytes
         destinations.change(delivery.destination).addRetry(delivery)
         if awaitsAcceptance { awaitingAcceptance[ObjectIdentifier(delivery)] = delivery }
     }
 
     func remove(_ delivery: Delivery) {
         waiting.remove(delivery)
+        waitingBytes -= delivery.bytes
         destinations.change(delivery.destination).removeRetry(delivery)
         awaitingAcceptance[ObjectIdentifier(delivery)] = nil
     }
@@ -30,5 +33,5 @@ final class RetryQueue {
         }
     }
 
-    func removeAll() { (waiting, awaitingAcceptance) = (DeliverySet(), [:]) }
+    func removeAll() { (waiting, waitingBytes, awaitingAcceptance) = (DeliverySet(), 0, [:]) }
 }

@@ -20,6 +20,8 @@ struct RowJudge {
         /// The number of the key's later rows that could have a trial.
         let laterRows: Int
         let isNextRowForDestination: Bool
+        /// Whether failing rows take so much memory that other rows may not be read, and so cannot give evidence.
+        let isMemoryFull: Bool
     }
 
     enum Step: Equatable {
@@ -107,8 +109,8 @@ struct RowJudge {
             return Ruling(step: step, blame: .rows)
         }
         if record.failures == 1, timeout > 0 { failingRows += 1 }
-        let isOwn =
-            isSuspect && now - Self.acceptanceLifetime < acceptedAt || timeout == 0 || record.fault == .staleConnection
+        let receiverWorks = now - Self.acceptanceLifetime < acceptedAt || rows.isMemoryFull
+        let isOwn = isSuspect && receiverWorks || timeout == 0 || record.fault == .staleConnection
         let blame: Blame = isOwn ? .rows : record.failures > 1 && record.mayBeAtFault ? .rowsOrReceiver : .receiver
         if rows.count == 1 || record.isObstructed, record.strikes >= settings.retry.skipAfter ?? .max {
             return Ruling(step: .fail(cause: RowFailure.skippedCause), blame: blame)
@@ -162,7 +164,8 @@ struct RowJudge {
     /// - Returns: whether the failure is a strike.
     private func noteEvidence(_ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64) -> Bool {
         if record.fault == .declined, recoveredAt >= record.evidenceSince { record.forgetEvidence(now) }
-        guard record.mayBeAtFault, record.evidenceSince < now, acceptedAt(for: rows, record) >= record.evidenceSince
+        guard record.mayBeAtFault, record.evidenceSince < now,
+            acceptedAt(for: rows, record) >= record.evidenceSince || record.strikes > 0 && rows.isMemoryFull
         else { return false }
         if record.strikes > 0 {
             // An outage between two strikes must not use up the timeout.
@@ -210,8 +213,7 @@ struct RowJudge {
         let full = settings.retry.rowTimeout?.nanoseconds ?? .max
         // A long run of invalid rows is more likely than a server that calls all rows invalid.
         let pause = record.fault == .invalid ? full / 15 : max(timeout, full / 3)
-        guard now - record.evidenceSince >= pause,
-            now >= max(nextRound, record.nextRound), rows.laterRows > 0,
+        guard now - record.evidenceSince >= pause, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
             isAnswer || rows.isNextRowForDestination
         else { return }
         let before = max(record.maxTriedRows, record.triedRows)
