@@ -185,6 +185,28 @@ extension Verdict {
         #expect(!model.deadLetters.isEmpty)
     }
 
+    @Test(arguments: [Verdict.notFound, .error, .orphan], [1, 100])
+    func `a gateway with many bad rows catches up`(verdict: Verdict, batch: Int) {
+        let model = model(batch: batch)
+        func isBad(_ number: Int) -> Bool { number % 10 == 3 || number % 50 == 4 }
+        model.receiver = { rows, _ in rows.contains { isBad($0.number) } ? verdict : .delivered }
+        for _ in 0..<3600 {
+            model.publish(key: 0)
+            model.run(for: .second)
+        }
+        #expect(model.deadLetters.allSatisfy { isBad($0.row.number) } && isInOrder(model))
+        #expect(model.queuedRows < 120)
+    }
+
+    @Test(arguments: [Verdict.notFound, .error, .declined], [40, 100])
+    func `a burst of bad rows from many keys holds up no good row in their batch`(verdict: Verdict, keys: Int) {
+        let model = model(batch: 1000)
+        model.receiver = { rows, _ in rows.contains { $0.key != 999 } ? verdict : .delivered }
+        for key in 0..<keys { model.publish(key: key == keys / 2 ? 999 : key) }
+        keepPublishing(model, for: 5 * minute)
+        #expect(model.queuedRows == keys - 1 && longestWait(model) < 2 * .second)
+    }
+
     @Test func `a long run of invalid rows holds up the only key for minutes`() {
         let model = model()
         model.receiver = { rows, _ in rows[0].number < 200 ? .invalid : .delivered }

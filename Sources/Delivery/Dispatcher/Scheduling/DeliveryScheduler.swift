@@ -323,13 +323,16 @@ final class DeliveryScheduler {
         _ trials: Trials, of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64,
         _ report: inout Report
     ) {
-        let isAccepted = verdict == .delivered && delivery.batch.wasStored(delivery.batch[0].id)
-        trials.end(isAnswered: verdict.concernsRows, delivery, ledger)
-        guard !isAccepted else {
+        let rows = situation(of: delivery, at: destination)
+        if verdict == .delivered, delivery.batch.wasStored(delivery.batch[0].id) {
+            trials.end(isAnswered: true, delivery, ledger)
+            judge.noteTrialAccepted(of: rows, delivery.record, now)
             noteArrival(of: delivery.rows, in: delivery, at: destination, now, &report)
             return failWithTriedRows(delivery, &report)
         }
-        let ruling = judge.rule(onTrial: verdict, of: situation(of: delivery, at: destination), &delivery.record, now)
+        let tried = delivery.record.triedRows
+        let ruling = judge.rule(onTrial: verdict, of: rows, &delivery.record, now)
+        trials.end(isAnswered: delivery.record.triedRows > tried, delivery, ledger)
         apply(ruling, to: delivery, at: destination, verdict, now, &report)
     }
 

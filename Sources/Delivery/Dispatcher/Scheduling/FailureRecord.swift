@@ -19,6 +19,8 @@ struct FailureRecord {
     var evidenceSince = Int64.max
     /// The time between the strikes.
     var suspectTime: Int64 = 0
+    /// The failures, also of trials, that have followed each other without a delay.
+    var quickFailures = 0
     /// The key's later rows that have had a trial, and how many may have one in the current round.
     var triedRows = 0
     var maxTriedRows = 0
@@ -30,6 +32,7 @@ struct FailureRecord {
     var isPaused: Bool { verdict?.isPause == true }
     /// Whether the rows may have caused the last failure.
     var mayBeAtFault: Bool { fault?.mayBeCausedByRows ?? isObstructed }
+    var isSuspect: Bool { strikes > 0 && mayBeAtFault }
 
     mutating func note(_ verdict: Verdict, _ now: Int64) {
         // The second lost connection in a row gets a delay, since the rows themselves may end each one.
@@ -44,9 +47,9 @@ struct FailureRecord {
 
     mutating func forgetEvidence(_ now: Int64) { (strikes, suspectTime, evidenceSince) = (0, 0, now) }
 
-    /// Whether the rows keep failing, and an outage does not explain that.
+    /// Whether the rows keep failing, and may be the cause.
     func isStuck(rows: Int, _ now: Int64) -> Bool {
         guard failures > 0, now - firstFailure >= 5 * .second else { return false }
-        return isObstructed || rows == 1 && (fault?.isRefusal == true || strikes > 0 && failures >= 5)
+        return isObstructed || rows == 1 && failures >= 5 && (fault?.namesRequest == true || strikes > 0)
     }
 }

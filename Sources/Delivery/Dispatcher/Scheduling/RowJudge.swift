@@ -52,15 +52,17 @@ struct RowJudge {
         case receiver
     }
 
-    /// The trials for rows with an error about their content, between two accepted requests.
-    private static let contentTrials = 32
+    /// So many rows may be tried without waiting for the timeout, between two accepted requests.
+    private static let promptTrials = 32
     private static let maxTrialsPerRound = 4096
     /// So many rows in a row may fail as invalid without evidence. More suggest that the server refuses everything.
     private static let maxUnproven = 8
     /// For this time, an accepted request shows that the receiver works.
     private static let acceptanceLifetime: Int64 = 60 * .second
-    /// Beyond this number, the keys are forgotten, and their rows wait for the whole timeout again.
-    private static let maxFailedKeys = 1 << 16
+    /// In a key with many bad rows, so many failures without a delay take the place of the timeout.
+    private static let quickFailures = 8
+    /// So many rows of halved batches may fail in a row before that suggests an outage.
+    private static let maxSearchedRows = 256
 
     private let settings: WorkerSettings
     private var random: RandomSource
@@ -70,25 +72,30 @@ struct RowJudge {
     private var recoveredAt = Int64.min
     /// The different rows that have failed alone since the last accepted request.
     private var failingRows = 0
-    private var contentTrialsLeft = RowJudge.contentTrials
+    private var promptTrialsLeft = RowJudge.promptTrials
     /// No key begins a round of trials before this time, unless a request is accepted.
     private var nextRound = Int64.min
-    /// For each key, the number of rows that were found at fault since its last accepted one, and their fault.
-    private var failedKeys: [UInt64: (rows: Int, fault: Verdict.Fault)] = [:]
-    /// The fault for which a batch was last halved.
-    private var searchedFault: Verdict.Fault?
+    private var failedKeys: FailedKeys
+    /// The last halving of a batch.
+    private var lastSearch: (fault: Verdict.Fault?, at: Int64) = (nil, .min)
 
     init(_ settings: WorkerSettings, random: RandomSource) {
         self.settings = settings
         self.random = random
+        failedKeys = FailedKeys(lifetime: settings.retry.rowTimeout.map { ($0 * 4).nanoseconds } ?? 0)
     }
 
     /// - Parameter keys: those of the accepted rows.
     mutating func noteAccepted(_ record: FailureRecord, keys: some Sequence<UInt64>, startedAt: Int64) {
         acceptedAt = max(acceptedAt, startedAt)
         if record.fault == .declined { recoveredAt = acceptedAt }
-        (failingRows, contentTrialsLeft, nextRound) = (0, Self.contentTrials, .min)
-        if !failedKeys.isEmpty { for key in keys { failedKeys[key] = nil } }
+        (failingRows, promptTrialsLeft, nextRound) = (0, Self.promptTrials, .min)
+        failedKeys.noteAccepted(keys)
+    }
+
+    /// A trial's row has been accepted, so the failing row and those tried before it are at fault.
+    mutating func noteTrialAccepted(of rows: Situation, _ record: FailureRecord, _ now: Int64) {
+        failedKeys.noteFailed(rows: 1 + record.triedRows, of: rows.key, record.fault, now)
     }
 
     /// Adds a failed attempt to the rows' record.
@@ -99,62 +106,87 @@ struct RowJudge {
                 ? Ruling(step: .halve, blame: .rows) : Ruling(step: .fail(cause: nil), blame: .receiver)
         }
         record.note(verdict, now)
-        let timeout = timeout(for: rows, record)
-        let isStrike = noteEvidence(rows, &record, timeout: timeout, now)
-        let isSuspect = record.strikes > 0 && record.mayBeAtFault
-        if !verdict.isPause || isSuspect && record.fault != .declined { record.attempts += 1 }
+        let limit = limit(for: rows, record, now)
+        let isStrike = noteEvidence(rows, &record, timeout: limit.timeout, now)
+        if !verdict.isPause || record.isSuspect && record.fault != .declined { record.attempts += 1 }
         let isLastAttempt = record.attempts >= settings.retry.maxAttempts ?? .max
-        if rows.count > 1, settings.judgesRows, let step = search(record, isLastAttempt, timeout: timeout, now) {
-            if step == .halve { searchedFault = record.fault }
+        if rows.count > 1, settings.judgesRows, let step = search(record, isLastAttempt, timeout: limit.timeout, now) {
+            if step == .halve { lastSearch = (record.fault, now) }
             return Ruling(step: step, blame: .rows)
         }
-        if record.failures == 1, timeout > 0 { failingRows += 1 }
-        let receiverWorks = now - Self.acceptanceLifetime < acceptedAt || rows.isMemoryFull
-        let isOwn = isSuspect && receiverWorks || timeout == 0 || record.fault == .staleConnection
-        let blame: Blame = isOwn ? .rows : record.failures > 1 && record.mayBeAtFault ? .rowsOrReceiver : .receiver
+        if record.failures == 1, limit.failedKey == nil { failingRows += 1 }
+        let blame = limit.failedKey == nil ? blame(rows, record, now) : .rows
         if rows.count == 1 || record.isObstructed, record.strikes >= settings.retry.skipAfter ?? .max {
             return Ruling(step: .fail(cause: RowFailure.skippedCause), blame: blame)
         }
         if isLastAttempt { return Ruling(step: .fail(cause: RowFailure.maxAttemptsCause), blame: blame) }
-        if rows.count == 1, isProven(rows, record, isStrike: isStrike, timeout: timeout) {
+        guard rows.count == 1 else { return retry(&record, blame, isStrike: isStrike, limit) }
+        record.quickFailures = limit.isQuick ? record.quickFailures + 1 : 0
+        if !record.quickFailures.isMultiple(of: Self.quickFailures) {
+            return Ruling(step: .retry(after: 0), blame: .rows)
+        }
+        if isProven(rows, record, isStrike: isStrike, limit, now) {
             assert(acceptedAt > .min, "Only an accepted request is evidence against a row.")
-            if failedKeys.count >= Self.maxFailedKeys { failedKeys = [:] }
-            if let key = rows.key, let fault = record.fault, fault.namesRequest {
-                failedKeys[key] = (failedRows(before: rows, record) + 1, fault)
-            }
+            failedKeys.noteFailed(rows: 1, of: rows.key, record.fault, now)
             return Ruling(step: .fail(cause: nil), blame: .rows)
         }
-        if rows.count == 1, timeout < .max { beginRoundIfDue(rows, &record, timeout: timeout, now) }
-        return trial(rows, &record) ?? retry(&record, blame, isStrike: isStrike, timeout: timeout)
+        if limit.timeout < .max { beginRoundIfDue(rows, &record, timeout: limit.timeout, now) }
+        return trial(rows, &record, limit) ?? retry(&record, blame, isStrike: isStrike, limit)
     }
 
-    /// Rules on a trial that has not shown that the receiver accepts rows.
+    /// Rules on a trial that has not shown that the receiver accepts rows. ``FailureRecord/triedRows`` rises if its row counts as refused.
     mutating func rule(onTrial verdict: Verdict, of rows: Situation, _ record: inout FailureRecord, _ now: Int64)
         -> Ruling
     {
         assert(rows.count == 1 && record.failures > 0, "A trial follows the failure of a single row.")
-        let timeout = timeout(for: rows, record)
-        guard verdict.concernsRows else { return retry(&record, .receiver, isStrike: false, timeout: timeout) }
+        let limit = limit(for: rows, record, now)
+        let mayBeChance = verdict.fault?.namesContent == false
+        guard verdict.concernsRows, !mayBeChance || record.fault?.namesContent != true else {
+            return retry(&record, .receiver, isStrike: false, limit)
+        }
+        if limit.isQuick, mayBeChance {
+            record.quickFailures += 1
+            if !record.quickFailures.isMultiple(of: Self.quickFailures) {
+                return Ruling(step: .tryNextRow, blame: .rows)
+            }
+        }
         record.triedRows += 1
         failingRows += 1
-        return trial(rows, &record) ?? retry(&record, .rowsOrReceiver, isStrike: false, timeout: timeout)
+        return trial(rows, &record, limit) ?? retry(&record, .rowsOrReceiver, isStrike: false, limit)
     }
 
     // MARK: Evidence
 
-    /// The time of strikes after which a row fails; `.max` if it never does. It shrinks while a key's rows fail one after another.
-    private func timeout(for rows: Situation, _ record: FailureRecord) -> Int64 {
-        guard settings.judgesRows, record.mayBeAtFault, !record.isObstructed,
-            record.isPaused || settings.retry.timesOutRetriedRows,
-            let timeout = settings.retry.rowTimeout?.nanoseconds
-        else { return .max }
-        return [timeout, timeout / 3, 0][min(2, failedRows(before: rows, record))]
+    /// How long a row may fail.
+    private struct Limit {
+        /// The time of strikes after which the row fails; `.max` if it never does.
+        var timeout = Int64.max
+        /// Set if several rows of the key have recently failed in the same way. Waiting for each would starve the key.
+        var failedKey: FailedKeys.Entry?
+        /// Whether such a key's row has been queued long enough to be judged by quick failures.
+        var isQuick = false
     }
 
-    /// The number of the key's rows that have just failed in the same way.
-    private func failedRows(before rows: Situation, _ record: FailureRecord) -> Int {
-        guard let key = rows.key, let failed = failedKeys[key], failed.fault == record.fault else { return 0 }
-        return failed.rows
+    private func limit(for rows: Situation, _ record: FailureRecord, _ now: Int64) -> Limit {
+        guard settings.judgesRows, record.mayBeAtFault, !record.isObstructed,
+            record.isPaused || settings.retry.timesOutRetriedRows, let timeout = settings.retry.rowTimeout?.nanoseconds
+        else { return Limit() }
+        guard let failed = failedKeys.entry(for: rows.key, record.fault, now) else { return Limit(timeout: timeout) }
+        guard failed.rows > 1 else { return Limit(timeout: timeout / 3) }
+        let isQuick = now - rows.queuedAt >= timeout / 15 && !failed.fault.namesContent
+        return Limit(timeout: timeout / 3, failedKey: failed, isQuick: isQuick)
+    }
+
+    private func receiverWorks(_ rows: Situation, _ now: Int64) -> Bool {
+        now - Self.acceptanceLifetime < acceptedAt || rows.isMemoryFull
+    }
+
+    private func blame(_ rows: Situation, _ record: FailureRecord, _ now: Int64) -> Blame {
+        if record.isSuspect && receiverWorks(rows, now) || record.fault == .staleConnection { return .rows }
+        // An open breaker would stop the search before it has reached the good rows.
+        let isSearching = record.isPart && record.failures == 1 || now - .second < lastSearch.at
+        if isSearching, record.fault?.namesRequest == true, failingRows <= Self.maxSearchedRows { return .rows }
+        return record.failures > 1 && record.mayBeAtFault ? .rowsOrReceiver : .receiver
     }
 
     private func acceptedAt(for rows: Situation, _ record: FailureRecord) -> Int64 {
@@ -179,10 +211,15 @@ struct RowJudge {
         return true
     }
 
-    private func isProven(_ rows: Situation, _ record: FailureRecord, isStrike: Bool, timeout: Int64) -> Bool {
-        if isStrike, record.fault?.namesContent == true { return true }
-        guard timeout == 0 else { return isStrike && record.suspectTime >= timeout }
-        return failingRows == 0 && acceptedAt(for: rows, record) >= rows.queuedAt
+    private func isProven(_ rows: Situation, _ record: FailureRecord, isStrike: Bool, _ limit: Limit, _ now: Int64)
+        -> Bool
+    {
+        let namesContent = record.fault?.namesContent == true
+        if isStrike, namesContent || record.suspectTime >= limit.timeout { return true }
+        guard let key = limit.failedKey, namesContent || limit.isQuick else { return false }
+        if record.isSuspect, receiverWorks(rows, now), failingRows == 0 { return true }
+        // An unknown device has no good rows, and its backlog needs no new evidence for each row.
+        return !key.hasGoodRows && failingRows == 0 && acceptedAt >= rows.queuedAt
     }
 
     // MARK: Batches
@@ -194,7 +231,8 @@ struct RowJudge {
             // A receiver recognises a batch that it has stored by its idempotency key, but it would not recognise the halves.
             let hasStrikes = record.strikes >= (record.isPart || isLastAttempt || fault == .denied ? 1 : 2)
             let isRefusedOften = fault.namesRequest && fault != .declined && record.failures > 3
-            let isSuspect = hasStrikes || isRefusedOften || record.isPart && fault == searchedFault && fault != .denied
+            let isSuspect =
+                hasStrikes || isRefusedOften || record.isPart && fault == lastSearch.fault && fault != .denied
             return isSuspect || now - record.firstFailure >= timeout ? .halve : nil
         }
         // The repetition ends a batch that was stored in spite of the error.
@@ -205,32 +243,31 @@ struct RowJudge {
     // MARK: Trials
 
     /// If the receiver recovers during a round, the round's rows fail. So the pauses double while nothing is accepted, and
-    /// failures that may be slow, such as timeouts, get only one trial in each round.
+    /// failures that may be slow, such as timeouts, get few trials.
     private mutating func beginRoundIfDue(
         _ rows: Situation, _ record: inout FailureRecord, timeout: Int64, _ now: Int64
     ) {
         let isAnswer = record.fault?.namesRequest == true
-        let full = settings.retry.rowTimeout?.nanoseconds ?? .max
         // A long run of invalid rows is more likely than a server that calls all rows invalid.
-        let pause = record.fault == .invalid ? full / 15 : max(timeout, full / 3)
+        let pause = record.fault == .invalid ? timeout / 15 : timeout
         guard now - record.evidenceSince >= pause, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
             isAnswer || rows.isNextRowForDestination
         else { return }
         let before = max(record.maxTriedRows, record.triedRows)
-        record.maxTriedRows = isAnswer ? min(max(1, 2 * before), Self.maxTrialsPerRound) : 1
+        record.maxTriedRows = min(max(before + 1, isAnswer ? 8 * before : 0), Self.maxTrialsPerRound)
         record.triedRows = 0
         nextRound = now + (now - record.evidenceSince)
         record.nextRound = nextRound
     }
 
     /// - Returns: nil if the rows are to wait for a retry.
-    private mutating func trial(_ rows: Situation, _ record: inout FailureRecord) -> Ruling? {
-        guard rows.count == 1, record.mayBeAtFault else { return nil }
+    private mutating func trial(_ rows: Situation, _ record: inout FailureRecord, _ limit: Limit) -> Ruling? {
+        guard record.mayBeAtFault else { return nil }
         let hasUntriedRow = record.triedRows < rows.laterRows
         if hasUntriedRow, record.triedRows < record.maxTriedRows { return Ruling(step: .tryNextRow, blame: .rows) }
-        guard record.fault?.namesContent == true, !rows.hasOtherRows else { return nil }
-        if hasUntriedRow, contentTrialsLeft > 0 {
-            contentTrialsLeft -= 1
+        guard record.fault?.namesContent == true || limit.isQuick, !rows.hasOtherRows else { return nil }
+        if hasUntriedRow, promptTrialsLeft > 0 {
+            promptTrialsLeft -= 1
             return Ruling(step: .tryNextRow, blame: .rows)
         }
         let failsUnproven = record.fault == .invalid && failingRows <= Self.maxUnproven
@@ -239,11 +276,12 @@ struct RowJudge {
 
     // MARK: Pacing
 
-    private mutating func retry(_ record: inout FailureRecord, _ blame: Blame, isStrike: Bool, timeout: Int64) -> Ruling
+    private mutating func retry(_ record: inout FailureRecord, _ blame: Blame, isStrike: Bool, _ limit: Limit) -> Ruling
     {
         if record.fault == .staleConnection { return Ruling(step: .retry(after: 0), blame: blame) }
         let isAnswer = record.fault?.namesRequest == true
-        let isSuspect = record.strikes > 0 && record.mayBeAtFault
+        let isSuspect = record.isSuspect
+        record.quickFailures = 0
         if record.isPaused, !isSuspect, !isAnswer { return Ruling(step: .pause, blame: blame) }
         record.delays += 1
         var delay = settings.retry.delay(afterAttempt: record.delays, using: &random)
@@ -252,12 +290,14 @@ struct RowJudge {
         if hasFreeAttempts, record.isObstructed || record.isPaused && !isSuspect {
             delay = min(delay, max(settings.breaker.openFor, settings.retry.initial).nanoseconds)
         }
-        if isSuspect, timeout > 0 {
-            delay = min(delay, timeout / 4, isStrike ? max(timeout - record.suspectTime, timeout / 100) : .max)
+        if isSuspect {
+            let rest = isStrike ? max(limit.timeout - record.suspectTime, limit.timeout / 100) : .max
+            delay = min(delay, limit.timeout / 4, rest)
         }
+        if limit.failedKey != nil { delay = min(delay, limit.timeout / 10) }
         // The rows may have failed in an outage, whose end they should not miss.
         let mayBeOutage =
             isAnswer && hasFreeAttempts && acceptedAt < record.firstFailure && (record.isPaused || record.failures > 1)
-        return Ruling(step: .retry(after: delay), blame: blame, awaitsAcceptance: mayBeOutage || timeout == 0)
+        return Ruling(step: .retry(after: delay), blame: blame, awaitsAcceptance: mayBeOutage)
     }
 }

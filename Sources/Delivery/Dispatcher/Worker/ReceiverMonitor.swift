@@ -141,7 +141,7 @@ struct ReceiverMonitor {
             first.record.isObstructed
             ? ", and later rows of the same order key and target wait"
             : (first.record.strikes > 0 ? " while others are delivered" : "")
-                + ", and later rows of the same order key wait"
+                + ", and later rows of the same order key wait for the retries"
         return QueueHealth.Problem(
             Alarms.actions.rowStuck,
             (
