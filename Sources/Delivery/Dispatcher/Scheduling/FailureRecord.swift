@@ -4,6 +4,9 @@ struct FailureRecord {
     private(set) var verdict: Verdict?
     /// Its fault; nil for an obstruction.
     private(set) var fault: Verdict.Fault?
+    /// Since then, all failures have had the same fault, apart from stale connections.
+    private(set) var faultSince = Int64.max
+    private var lastingFault: Verdict.Fault?
     private(set) var failures = 0
     private(set) var firstFailure = Int64.max
     /// The batch is a half of one that has failed.
@@ -21,9 +24,11 @@ struct FailureRecord {
     var suspectTime: Int64 = 0
     /// The failures, also of trials, that have followed each other without a delay.
     var quickFailures = 0
-    /// The key's later rows that have had a trial, and how many may have one in the current round.
+    /// The number of the key's later rows that have been refused in trials.
     var triedRows = 0
-    var maxTriedRows = 0
+    /// The number of trials that the last round allowed, and whether that round goes on.
+    var roundSize = 0
+    var isInRound = false
     var nextRound = Int64.min
 
     init(isPart: Bool = false) { self.isPart = isPart }
@@ -39,6 +44,7 @@ struct FailureRecord {
         let next = verdict.fault == .staleConnection && fault == .staleConnection ? .noResponse : verdict.fault
         // One strike decides about these faults, so it has to follow a failure of the same kind.
         if failures == 0 || next != fault && (next == .denied || next?.namesContent == true) { forgetEvidence(now) }
+        if next != .staleConnection, exchange(&lastingFault, with: next) != next { faultSince = now }
         (self.verdict, fault) = (verdict, next)
         failures += 1
         firstFailure = min(firstFailure, now)

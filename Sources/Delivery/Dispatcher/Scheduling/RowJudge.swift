@@ -65,6 +65,8 @@ struct RowJudge {
     private static let maxSearchedRows = 256
 
     private let settings: WorkerSettings
+    /// It is `.max` if rows never time out.
+    private let rowTimeout: Int64
     private var random: RandomSource
     /// When the latest accepted request began, at any destination.
     private var acceptedAt = Int64.min
@@ -73,7 +75,7 @@ struct RowJudge {
     /// The different rows that have failed alone since the last accepted request.
     private var failingRows = 0
     private var promptTrialsLeft = RowJudge.promptTrials
-    /// No key begins a round of trials before this time, unless a request is accepted.
+    /// No key begins a round of trials before this time.
     private var nextRound = Int64.min
     private var failedKeys: FailedKeys
     /// The last halving of a batch.
@@ -82,6 +84,7 @@ struct RowJudge {
     init(_ settings: WorkerSettings, random: RandomSource) {
         self.settings = settings
         self.random = random
+        rowTimeout = settings.retry.rowTimeout?.nanoseconds ?? .max
         failedKeys = FailedKeys(lifetime: settings.retry.rowTimeout.map { ($0 * 4).nanoseconds } ?? 0)
     }
 
@@ -89,7 +92,8 @@ struct RowJudge {
     mutating func noteAccepted(_ record: FailureRecord, keys: some Sequence<UInt64>, startedAt: Int64) {
         acceptedAt = max(acceptedAt, startedAt)
         if record.fault == .declined { recoveredAt = acceptedAt }
-        (failingRows, promptTrialsLeft, nextRound) = (0, Self.promptTrials, .min)
+        (failingRows, promptTrialsLeft) = (0, Self.promptTrials)
+        nextRound = min(nextRound, startedAt.addingSaturating(rowTimeout / 3))
         failedKeys.noteAccepted(keys)
     }
 
@@ -250,13 +254,14 @@ struct RowJudge {
         let isAnswer = record.fault?.namesRequest == true
         // A long run of invalid rows is more likely than a server that calls all rows invalid.
         let pause = record.fault == .invalid ? timeout / 15 : timeout
-        guard now - record.evidenceSince >= pause, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
+        let elapsed = now - max(record.evidenceSince, record.faultSince)
+        guard elapsed >= pause, now >= max(nextRound, record.nextRound), rows.laterRows > 0,
             isAnswer || rows.isNextRowForDestination
         else { return }
-        let before = max(record.maxTriedRows, record.triedRows)
-        record.maxTriedRows = min(max(before + 1, isAnswer ? 8 * before : 0), Self.maxTrialsPerRound)
-        record.triedRows = 0
-        nextRound = now + (now - record.evidenceSince)
+        let before = max(record.roundSize, record.triedRows)
+        record.roundSize = min(max(before + 1, isAnswer ? 8 * before : 0), Self.maxTrialsPerRound)
+        (record.triedRows, record.isInRound) = (0, true)
+        nextRound = now + elapsed
         record.nextRound = nextRound
     }
 
@@ -264,7 +269,9 @@ struct RowJudge {
     private mutating func trial(_ rows: Situation, _ record: inout FailureRecord, _ limit: Limit) -> Ruling? {
         guard record.mayBeAtFault else { return nil }
         let hasUntriedRow = record.triedRows < rows.laterRows
-        if hasUntriedRow, record.triedRows < record.maxTriedRows { return Ruling(step: .tryNextRow, blame: .rows) }
+        if hasUntriedRow, record.isInRound, record.triedRows < record.roundSize {
+            return Ruling(step: .tryNextRow, blame: .rows)
+        }
         guard record.fault?.namesContent == true || limit.isQuick, !rows.hasOtherRows else { return nil }
         if hasUntriedRow, promptTrialsLeft > 0 {
             promptTrialsLeft -= 1
@@ -281,7 +288,9 @@ struct RowJudge {
         if record.fault == .staleConnection { return Ruling(step: .retry(after: 0), blame: blame) }
         let isAnswer = record.fault?.namesRequest == true
         let isSuspect = record.isSuspect
-        record.quickFailures = 0
+        // The receiver may recover during the delay, so only an error about their content still speaks against the tried rows.
+        (record.quickFailures, record.isInRound) = (0, false)
+        if record.fault?.namesContent != true { record.triedRows = 0 }
         if record.isPaused, !isSuspect, !isAnswer { return Ruling(step: .pause, blame: blame) }
         record.delays += 1
         var delay = settings.retry.delay(afterAttempt: record.delays, using: &random)
