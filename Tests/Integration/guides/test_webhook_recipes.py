@@ -98,6 +98,7 @@ def run():
             f"{name}.yaml": re.sub(r"rate_limit: (\d+)", lambda m: f"rate_limit: {int(m[1]) * SPEED}", recipe(name))
             for name in SERVICES
         }
+        rules["ClickHouse.yaml"] += "          retry: {row_timeout: 3s}\n"
         broker = Sluice(rules={**rules, "faster.yaml": FASTER}, env=environment(urls))
         stack.callback(broker.close)
         publisher = Client(broker.start().port, "oven")
@@ -143,7 +144,7 @@ def test_the_recipes_lose_nothing(run):
 
     stored = sorted(row["temp"] for row in run.services["ClickHouse"].stored if row["temp"] != LATER["temp"])
     assert stored == sorted(m["temp"] for m in MESSAGES if m not in OTHERS[:2])
-    assert run.dead_letters("ClickHouse") == [("skipped", 2)]
+    assert run.dead_letters("ClickHouse") == [("HTTP 500", 2)]
 
     wait_for(lambda: not alarms(run.broker), what="the end of the alarms")
     shown = [
