@@ -85,13 +85,14 @@ def test_rows_of_one_batch_have_their_own_outcomes_and_a_replay_adds_one(sluice,
         rules=rules(r=rule({"webhook": {"url": receiver.url, "batch": {"max_messages": 6, "max_wait": "5s"}}}))
     )
     publish(client(broker), range(6))
-    expected = [[("dead letter", 400, 1)] if number == 3 else [("delivered", 201, 1)] for number in range(6)]
+    # Each request that had a row counts as one of its attempts.
+    expected = [[("delivered", 201, 2)]] * 3 + [[("dead letter", 400, 3)]] + [[("delivered", 201, 3)]] * 2
     ids = identifiers(broker)
     wait_for(lambda: [outcomes(broker, identifier) for identifier in ids] == expected)
     refused.clear()
     edit(broker, r=rule({"webhook": {"url": receiver.url, "batch": {"max_messages": 6, "max_wait": "1ms"}}}))
     broker.ctl("dlq", "replay")
-    story = [("dead letter", 400, 1), ("replayed", None, None), ("delivered", 201, 1)]
+    story = [("dead letter", 400, 3), ("replayed", None, None), ("delivered", 201, 1)]
     wait_for(lambda: outcomes(broker, ids[3]) == story)
     [archive] = [sink for sink in broker.ctl_json("actions", "list") if sink["type"] == "archive"]
     assert archive["metrics"]["success"] == len(query(broker))

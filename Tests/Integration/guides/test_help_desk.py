@@ -123,11 +123,18 @@ def test_no_acknowledged_message_is_lost_with_a_node(cluster, closing, tmp_path)
     for node in nodes:
         wait_for(lambda node=node: "sam" in str(node.ask("users list")), what="the users on each node")
 
-    # Each nginx gives its first client to the last of these nodes.
     victim = leader(nodes)
     nodes.sort(key=lambda node: node is victim)
-    tcp = closing(Nginx(stream([node.port for node in nodes])))
-    web = closing(Nginx(stream([node.ws_port for node in nodes])))
+
+    def proxy(ports: list[int]) -> Nginx:
+        """All but the last port are backups, so that a client that connects a second time also reaches the victim."""
+        text = stream(ports)
+        for port in ports[:-1]:
+            text = text.replace(f"server 127.0.0.1:{port} ", f"server 127.0.0.1:{port} backup ")
+        return closing(Nginx(text))
+
+    tcp = proxy([node.port for node in nodes])
+    web = proxy([node.ws_port for node in nodes])
 
     def sign_in(user: str) -> Program:
         agent = closing(Program("node", EXAMPLE / "agent.js", user, WS_PORT=web.port, MQTT_PASSWORD=passwords[user]))

@@ -52,5 +52,5 @@ def test_a_topic_that_calls_every_record_invalid_holds_up_no_other(sluice, clien
     for number in range(30):
         gateway.publish("in/b", "", qos=1)
         gateway.publish("in/a", str(number), qos=1)
-    wait_for_counters(broker, KAFKA, success=30, failed=30)
+        wait_for_counters(broker, KAFKA, success=number + 1, failed=number + 1)
     assert [int(record.value) for record in kafka.records] == list(range(30))
