@@ -149,7 +149,9 @@ class InfluxDBTarget(Target):
         self.environment = self.server.environment
 
     def rows(self):
-        return [(p["tags"]["client"], p["fields"]["payload"], p["fields"]["id"]) for p in self.server.points("flow")]
+        # InfluxDB stores each field separately, so a query during a write may see only a part of a point.
+        points = [p for p in self.server.points("flow") if {"payload", "id"} <= p["fields"].keys()]
+        return [(p["tags"]["client"], p["fields"]["payload"], p["fields"]["id"]) for p in points]
 
     def kill(self):
         self.server.kill()
