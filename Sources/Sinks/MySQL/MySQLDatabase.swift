@@ -33,8 +33,8 @@ final class MySQLDatabase {
 
     enum Result {
         case stored(isUnaffected: Bool)
-        /// Of several rows, some may be unaffected or changed. With many of them, a search would take too long. It is also the
-        /// result of a pipelined row that has to run again, as for its warnings.
+        /// Some of the statement's rows may be unaffected or changed, or a pipelined row has to run again for its warnings.
+        /// If the rows are many, a search for them would take too long.
         case unclear(areMany: Bool)
         case refused(MySQLRefusal)
     }

@@ -12,7 +12,7 @@ final class MySQLReport: @unchecked Sendable {
 
     enum End {
         case finished
-        /// Of the row after those with results.
+        /// The server has refused the first row that has no result.
         case refused(MySQLRefusal)
         case failed(MySQLError, wasConnected: Bool)
     }

@@ -33,7 +33,7 @@ final class StatementRun {
         case tableIsLocked(PostgreSQLError)
         /// Rolled back, because the rows were sent with the types of a table that has been altered since.
         case typesChanged
-        /// Only closing the connection keeps the server from waiting for each further row.
+        /// Several rows have met a lock or timeout. The writer closes the connection, or each further row would wait too.
         case stalled
         /// The row is nil if the commit of a shared transaction has failed.
         case failed(PostgreSQLError, row: Int?)
