@@ -95,17 +95,19 @@ import Testing
         queue.rules.maxBytes = 10_000
         let budget = RuleLetterBudget(queue.rules)
         #expect(
-            (0..<3).map { _ in budget.admit(bytes: 400, isAcknowledged: false) } == [.accepted, .accepted, .overLimit])
-        #expect(budget.admit(bytes: 5000) == .accepted)
+            (0..<3).map { _ in budget.admit(bytes: 400, of: "r", isAcknowledged: false) } == [
+                .accepted, .accepted, .overLimit,
+            ])
+        #expect(budget.admit(bytes: 5000, of: "r") == .accepted)
         node.clock.advance(60_000)
-        #expect(budget.admit(bytes: 400, isAcknowledged: false) == .overLimit)
+        #expect(budget.admit(bytes: 400, of: "r", isAcknowledged: false) == .overLimit)
     }
 
     @Test func `a rule's budget is refilled within a minute`() {
         queue.rules.maxBytes = 10_000
         let budget = RuleLetterBudget(queue.rules)
-        #expect((0..<3).map { _ in budget.admit(bytes: 5000) } == [.accepted, .accepted, .overLimit])
+        #expect((0..<3).map { _ in budget.admit(bytes: 5000, of: "r") } == [.accepted, .accepted, .overLimit])
         node.clock.advance(30_000)
-        #expect((0..<2).map { _ in budget.admit(bytes: 5000) } == [.accepted, .overLimit])
+        #expect((0..<2).map { _ in budget.admit(bytes: 5000, of: "r") } == [.accepted, .overLimit])
     }
 }

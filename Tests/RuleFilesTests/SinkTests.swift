@@ -89,8 +89,8 @@ struct SinkTests {
         let worker = try sink(
             "rules: {r: {sql: SELECT topic FROM \"t\", actions: [{webhook: \"http://h\"}]}}", "http:r~1"
         ).worker
-        #expect(worker.isStored && worker.maxBytes == 1 << 30)
-        #expect(worker.maxAge == .seconds(86_400))
+        #expect(worker.isStored && worker.maxBytes == WorkerSettings.unlimitedBytes)
+        #expect(worker.maxAge == nil && worker.onFull == .refuse)
         #expect(worker.batch.maxMessages == 1)
         #expect(worker.inflightWindow == 512)
         if case .client = worker.order {} else { Issue.record("the order is another") }

@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test func `the oldest make room, on disk too`() async throws {
-        let sink = try StoredSink(TemporaryDirectory()) { $0.maxBytes = 256 << 10 }
+        let sink = try StoredSink(TemporaryDirectory()) { ($0.maxBytes, $0.onFull) = (256 << 10, .dropOldest) }
         try sink.send(0..<4000)
         await eventually(60, "the bound to hold") { sink.rig.worker.status().bufferedBytes <= 256 << 10 }
         sink.open()

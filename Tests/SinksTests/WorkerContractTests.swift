@@ -324,7 +324,7 @@ import Testing
     @Test func `a sink that hangs does not let its queue grow beyond the bound`() async throws {
         let gate = DispatchSemaphore(value: 0)
         let hangs = Atomic(false)
-        let rig = try rig({ $0.maxBytes = 1 << 20 }) { _, _ in
+        let rig = try rig({ ($0.maxBytes, $0.onFull) = (1 << 20, .dropOldest) }) { _, _ in
             hangs.store(true, ordering: .relaxed)
             gate.wait()
             gate.signal()
@@ -420,6 +420,7 @@ import Testing
     @Test func `counters add up at any time, by rule and in sum`() async throws {
         let rig = try rig({
             $0.maxBytes = 100_000
+            $0.onFull = .dropOldest
             $0.batch.maxMessages = 7
             $0.retry.maxAttempts = 2
         }) { numbers, attempt in

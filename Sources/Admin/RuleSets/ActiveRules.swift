@@ -94,8 +94,8 @@ package final class ActiveRules: Sendable {
 
     package init(node broker: BrokerNode, options: Options, logger: Logger) {
         host = RuleHost(broker)
+        host.queues.deadLetters.rules.maxBytes = options.deadLetters.maxBytesPerRule ?? .max
         let followPacketSize: @Sendable () -> Void = { [host, limits = options.deadLetters] in
-            host.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: host.maxPacketSize)
             RowSizeCheck(maxPacketSize: host.maxPacketSize, logger: logger).check(limits)
         }
         broker.observePacketSize(followPacketSize)

@@ -28,8 +28,8 @@ struct RowSizeCheck {
                     "limit.next": "set mqtt.max_packet_size to \(ByteSize(bytes: EvaluationLimits.maxMessageBytes))",
                 ])
         }
-        check(deadLetters.maxBytes, key: "rules.dead_letters.max_bytes", [:])
-        if case let limit = deadLetters.maxBytesPerRule(maxPacketSize: maxPacketSize), limit > 0 {
+        check(deadLetters.maxBytes ?? .max, key: "rules.dead_letters.max_bytes", [:])
+        if let limit = deadLetters.maxBytesPerRule, limit > 0 {
             check(limit, holds: maxPacketSize, key: "rules.dead_letters.max_bytes_per_rule", [:])
         }
     }
@@ -39,7 +39,7 @@ struct RowSizeCheck {
         let known = Set((earlier?.entries ?? []).compactMap { $0.action?.content.hash })
         for entry in plan.entries where entry.identity.isEnabled {
             guard let action = entry.action, !known.contains(action.content.hash),
-                case .success(let definition) = entry.definition, definition.worker.onFull != .block
+                case .success(let definition) = entry.definition, definition.worker.onFull.drops
             else { continue }
             check(definition.worker.maxBytes, key: "buffer.max_bytes", ["sink.name": "\(action.id)"])
         }

@@ -191,9 +191,8 @@ package struct MessageInjector: Sendable {
         let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
         let congestion = shard.context.congestion
         if draft.qos > 0, congestion.mayRefuseMessages,
-            shard.storage?.refuses(
-                on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty,
-                beginsFlow: false) == true
+            shard.admission.refuses(
+                on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty)
         {
             shard.counters.storageRefused.add(1)
             return notStored

@@ -56,10 +56,11 @@ final class FlowControl {
         }
     }
 
-    /// Pauses a client after its current packet.
+    /// Pauses a client after its current packet. A full queue refuses its next messages instead.
     func pause(_ connection: Connection, until obstacle: PublishAdmission.Obstacle) {
         switch obstacle {
         case .rules, .sink: pause(connection, for: .fullSink, until: obstacle)
+        case .fullQueue: break
         case .broadcasts: pause(connection, for: .broadcast, until: obstacle)
         case .unwritableStorage, .log, .largeMessages, .link, .shard:
             pause(connection, for: .congestion, until: obstacle)

@@ -21,13 +21,12 @@ final class PublishHandler {
     private let flow: FlowControl
     private let inboundFlows: (any InboundFlowRecording)?
     private let commits: (any CommitOrdering)?
-    private let storage: (any StorageStatus)?
 
     init(
         routes: RouteResolver, payloads: PayloadStage, pipeline: PublishPipeline, admission: PublishAdmission,
         topics: SpecialTopics, retained: RetainedPublisher, rules: RuleStage,
         authorizer: Authorizer, flow: FlowControl, inboundFlows: (any InboundFlowRecording)?,
-        commits: (any CommitOrdering)?, storage: (any StorageStatus)?, context: ShardContext
+        commits: (any CommitOrdering)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
@@ -42,7 +41,6 @@ final class PublishHandler {
         self.flow = flow
         self.inboundFlows = inboundFlows
         self.commits = commits
-        self.storage = storage
     }
 
     /// [MQTT-3.3.4-1] [MQTT-4.3.2-4] [MQTT-4.3.2-5] [MQTT-4.3.3-8] [MQTT3-3.3.4-1] [MQTT3-4.3.2-2] [MQTT3-4.3.3-2]
@@ -522,18 +520,15 @@ final class PublishHandler {
             }, ifLost: { if !connection.state.hasEnded { connection.writer.abandonOutput() } })
     }
 
-    /// While a disk is full or the session log is unavailable, a message that would be stored is refused before anybody gets it, so that it can be sent
-    /// again. The refusal is counted. [MQTT-3.4.2.1]
+    /// While a queue or a disk is full, or the session log is unavailable, a message that would be stored is refused before
+    /// anybody gets it, so that it can be sent again. The refusal is counted. [MQTT-3.4.2.1]
     /// - Parameter route: nil for a delayed message.
     @inline(never)
     private func wouldBeRefused(_ packet: PublishView, as message: MessageView, on route: Route?, _ session: Session)
         -> Bool
     {
-        let isRefused = storage?.refuses(
-            on: route, qos: message.traits.qos, isRetained: message.traits.isRetained,
-            hasPayload: message.payload.count > 0,
-            beginsFlow: packet.qos == .exactlyOnce && session.isPersistent)
-        guard isRefused == true else { return false }
+        let beginsFlow = packet.qos == .exactlyOnce && session.isPersistent
+        guard admission.refuses(message, on: route, beginsFlow: beginsFlow) else { return false }
         context.counters.storageRefused.add(1)
         return true
     }

@@ -28,7 +28,10 @@ final class Congestion {
     /// One of the two logs refused writes at the end of the last tick.
     var isStorageRefusing = false
     /// The storage refuses writes, an action takes no rows, or a stateful rule takes no inputs.
-    var mayRefuseMessages = false
+    var mayRefuseWrites = false
+    /// The queue of some rule is full; see ``InstalledRule/isFull``.
+    var hasFullQueue = false
+    var mayRefuseMessages: Bool { mayRefuseWrites || hasFullQueue }
     /// The filters of persistent sessions are not all known, so every QoS 1 or 2 message goes to the session log.
     var lacksFilters = false
     /// They may not all be known, and the session log is unavailable, so such a message is stored to be routed later.

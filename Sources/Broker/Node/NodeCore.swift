@@ -34,7 +34,8 @@ final class NodeCore: @unchecked Sendable {
         alarms = AlarmTable(options.alarm, logger: logger)
         certificateAlarms = CertificateAlarms(alarms)
         let timeouts = QueueTimeouts(sender: options.timeouts.sender, commit: options.timeouts.commit)
-        queues = RowQueues(node: options.name, timeouts: timeouts, runtime: runtime)
+        let limits = BudgetLimits(diskBytes: options.queues.diskBytes, memoryBytes: options.queues.memoryBytes)
+        queues = RowQueues(node: options.name, timeouts: timeouts, limits: limits, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
         rules = RuleDistributor(router: services.router, runtime: runtime)
         results = ResultRouter(rules, alarms: alarms)

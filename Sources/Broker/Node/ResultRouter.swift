@@ -44,7 +44,7 @@ final class ResultRouter: StateHost {
             let test = { admission.obstacle(to: admission.demand(sinks: rule.workers), of: .results(ruleID: rule.id)) }
             admission.request(test) { isAdmitted in
                 // Another node may have become the leader while these waited for their turn.
-                guard isAdmitted, leadership == results.leadership else { return done(.postponed) }
+                guard isAdmitted, leadership == results.leadership, !rule.isFull else { return done(.postponed) }
                 // An edit may also have stopped the rule's actions.
                 guard self.rule(of: results.state) === rule else { return done(.postponed) }
                 Self.run(results, rule, on: shard, done)

@@ -18,6 +18,7 @@ extension NodeOptions {
         systemMessageInterval = configuration.sysTopics.messageInterval
         ruleEnvironment = Self.ruleEnvironment(environment)
         alarm = configuration.alarm
+        queues = configuration.queues
         if let durability = Durability(rawValue: configuration.durability.rawValue), durability != .none {
             var storage = StorageOptions(directory: configuration.node.dataDirectory + "/store")
             storage.durability = durability

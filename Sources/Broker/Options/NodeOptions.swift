@@ -21,6 +21,7 @@ package struct NodeOptions: Sendable {
     /// Milliseconds.
     package var systemMessageInterval = BrokerConfiguration.defaults.sysTopics.messageInterval
     package var alarm = AlarmOptions()
+    package var queues = BrokerConfiguration.defaults.queues
     /// The node's own WAL, for retained messages and sink buffers; nil keeps them in memory.
     package var storage: StorageOptions?
     /// The folder of the session log; nil for one inside the WAL's. A node with neither has its sessions in memory.

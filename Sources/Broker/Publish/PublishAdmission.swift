@@ -29,6 +29,8 @@ final class PublishAdmission {
     enum Obstacle: Equatable {
         /// A sink of these rules is full. It ends with the rule set `installs`.
         case rules(RuleSetRunner, installs: Int)
+        /// A queue of these rules is full, so producers are refused if they can be. It ends with the rule set `installs`.
+        case fullQueue(RuleSetRunner, installs: Int)
         /// It is full, or must replicate its rows and cannot.
         case sink(SinkHandle)
         case unwritableStorage
@@ -41,7 +43,9 @@ final class PublishAdmission {
 
         static func == (a: Obstacle, b: Obstacle) -> Bool {
             switch (a, b) {
-            case (.rules(let a, let first), .rules(let b, let second)): a === b && first == second
+            case (.rules(let a, let first), .rules(let b, let second)),
+                (.fullQueue(let a, let first), .fullQueue(let b, let second)):
+                a === b && first == second
             case (.sink(let a), .sink(let b)): a === b
             case (.link(let a), .link(let b)), (.shard(let a), .shard(let b)): a == b
             case (.unwritableStorage, .unwritableStorage), (.log, .log), (.broadcasts, .broadcasts): true
@@ -52,7 +56,8 @@ final class PublishAdmission {
 
         /// Of two obstacles, the one to wait for. A producer's next message may renew `broadcasts`, which would hide the other.
         static func longer(_ first: Obstacle?, _ second: Obstacle?) -> Obstacle? {
-            first == nil || first == .broadcasts ? second ?? first : first
+            if case .fullQueue = second { return second }
+            return first == nil || first == .broadcasts ? second ?? first : first
         }
     }
 
@@ -123,6 +128,7 @@ final class PublishAdmission {
         if let sink = demand.sinks.first(where: { persists(.sink($0)) }) { return .sink(sink) }
         if demand.needsWritableStorage, persists(.unwritableStorage) { return .unwritableStorage }
         if demand.needsWritableStorage, let sink = demand.rules?.refusingSink { return .sink(sink) }
+        if demand.needsWritableStorage, let obstacle = fullQueue(of: demand.rules) { return obstacle }
         if demand.isStored, congestion.isLogBehind { return .log }
         if demand.isStored, demand.isLarge, congestion.largeMessages.isFull { return .largeMessages }
         if case let nodes = demand.nodes & congestion.nodes, nodes != 0 {
@@ -146,19 +152,38 @@ final class PublishAdmission {
         return nil
     }
 
-    /// Whether a message of the broker itself would have to be stored, and cannot be.
+    @inline(__always)
+    func fullQueue(of set: RuleSetRunner?) -> Obstacle? {
+        guard congestion.hasFullQueue, let set, set.isFull else { return nil }
+        return .fullQueue(set, installs: rules.sets.installs)
+    }
+
+    /// Whether the rules on a route have a full queue, or republish to rules that have one.
+    func meetsFullQueue(on route: Route?) -> Bool {
+        guard congestion.hasFullQueue, let set = route?.rules else { return false }
+        if case .fullQueue = charge(of: Producer(set)) { return true }
+        return set.isFull
+    }
+
+    /// Whether a message would have to be queued or stored, and cannot be.
     /// - Parameter route: nil for a delayed message.
-    func refuses(_ message: MessageView, on route: Route?) -> Bool {
-        storage?.refuses(
+    func refuses(on route: Route?, qos: UInt8, isRetained: Bool, hasPayload: Bool, beginsFlow: Bool = false) -> Bool {
+        qos > 0 && meetsFullQueue(on: route)
+            || storage?.refuses(
+                on: route, qos: qos, isRetained: isRetained, hasPayload: hasPayload, beginsFlow: beginsFlow) == true
+    }
+
+    func refuses(_ message: MessageView, on route: Route?, beginsFlow: Bool = false) -> Bool {
+        refuses(
             on: route, qos: message.traits.qos, isRetained: message.traits.isRetained,
-            hasPayload: !message.payload.isEmpty,
-            beginsFlow: false) == true
+            hasPayload: !message.payload.isEmpty, beginsFlow: beginsFlow)
     }
 
     private func persists(_ obstacle: Obstacle) -> Bool {
         switch obstacle {
         case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)
-        case .sink(let sink): sink.isCongested || sink.refusesRows
+        case .fullQueue(let set, let installs): installs == rules.sets.installs && set.isFull
+        case .sink(let sink): sink.isCongested || sink.isFull || sink.refusesRows
         case .unwritableStorage: storage?.isWritable == false
         case .log: congestion.isLogBehind
         case .largeMessages: congestion.largeMessages.isFull

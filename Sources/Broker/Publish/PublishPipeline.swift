@@ -303,6 +303,9 @@ final class PublishPipeline {
             demand.isBroadcast = publication.storage.contains(.broadcast)
             outcome.obstacle = admission.obstacle(to: demand)
         }
+        if congestion.hasFullQueue, view.traits.qos > 0, !view.traits.isUnacknowledged, !view.traits.bypassesHooks {
+            outcome.obstacle = admission.fullQueue(of: route.rules) ?? outcome.obstacle
+        }
         return outcome
     }
 

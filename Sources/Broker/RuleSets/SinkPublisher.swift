@@ -35,9 +35,9 @@ enum SinkPublisher {
             return []
         }
         let route = shard.routes.route(for: made.topic).takeUnretainedValue()
-        let isRefused = shard.storage?.refuses(
-            on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty, beginsFlow: false)
-        guard isRefused != true else { return .refused }
+        let isRefused = shard.admission.refuses(
+            on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty)
+        guard !isRefused else { return .refused }
         // The commit includes the rows that rules make of it, also at QoS 0.
         let rows: StorageEffect = route.rules != nil || route.transforms || made.qos == 0 ? .written : []
         let hops = if case .reply(let hops) = outgoing.kind { hops } else { MessageTraits.deadLetterHops }

@@ -111,6 +111,10 @@ package final class InstalledRule: Sendable {
     /// Those that get a row with the event itself. A stateful rule's actions follow its queue, which holds no publisher up.
     var directWorkers: [SinkHandle] { state == nil ? workers : deadLetter.map { [$0.worker] } ?? [] }
 
+    /// Whether its QoS 1 and 2 messages are refused, because the queue of an action or its own dead letters are full.
+    var isFull: Bool { workers.contains(where: \.isFull) || fullQueues.contains(rule: id) }
+    var fullQueues: FullQueues { letters.store.fullQueues }
+
     /// Whether it writes its events to an archive.
     var archives: Bool { directWorkers.contains { $0.archiveKey != 0 } }
 

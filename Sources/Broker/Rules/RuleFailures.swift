@@ -209,7 +209,8 @@ final class RuleFailures {
         // A replay removes the dead letter that this one replaces.
         let isAcknowledged = writer.kind == .result || message.traits.qos > 0
         let admission =
-            replay == nil ? rule.letters.admit(bytes: message.payload.count, isAcknowledged: isAcknowledged) : .accepted
+            replay == nil
+            ? rule.letters.admit(bytes: message.payload.count, of: rule.id, isAcknowledged: isAcknowledged) : .accepted
         switch admission {
         case .disabled: return
         case .overLimit: return writer.tracer.note(rule, letter: nil, "over max_bytes_per_rule")

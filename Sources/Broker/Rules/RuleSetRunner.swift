@@ -33,6 +33,7 @@ final class RuleSetRunner {
     /// Its sinks that may ask publishers to wait, and whether one did at that tick.
     private let congestibleSinks: [SinkHandle]
     private var congestion = (tick: -1, isCongested: false)
+    private var fullRules: FullRules
 
     /// - Parameter mayWait: whether somebody keeps it for as long as messages may wait for it.
     init(runners: [RuleRunner], disabled: [InstalledRule], mayWait: Bool) {
@@ -40,6 +41,7 @@ final class RuleSetRunner {
         shortcuts = runners.prefix { $0.archive != nil }.count
         group = RuleGroup(runners.dropFirst(shortcuts).map(\.rule.compiled))
         self.runners = runners
+        fullRules = FullRules(runners.map(\.rule))
         skipWatches = runners.compactMap(\.skipWatch)
         self.mayWait = mayWait && runners.allSatisfy(\.mayWait)
         consumes = runners.contains { $0.rule.consumes }
@@ -61,6 +63,8 @@ final class RuleSetRunner {
         refusingSink != nil || states.contains(where: \.refusesMessages)
     }
 
+    /// See ``InstalledRule/isFull``.
+    var isFull: Bool { fullRules.isAnyFull }
     var refusingSink: SinkHandle? { strictSinks.first(where: \.refusesRows) }
     var isMovingRows: Bool { congestibleSinks.contains(where: \.isMovingRows) }
     var hasMovableRows: Bool { congestibleSinks.contains(where: \.hasMovableRows) }

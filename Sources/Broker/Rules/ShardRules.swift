@@ -26,6 +26,7 @@ final class ShardRules {
     private var strictSinks: [SinkHandle] = []
     /// The sinks with `on_full: block`.
     private var blockingSinks: [SinkHandle] = []
+    private var fullRules = FullRules([])
 
     init(ignoresSystemTopics: Bool, pending: PendingRows, shard: ShardContext) {
         self.ignoresSystemTopics = ignoresSystemTopics
@@ -52,10 +53,12 @@ final class ShardRules {
         let used = Set(sinks.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
         strictSinks = snapshot.rules.filter(\.isEnabled).flatMap(\.directWorkers).filter(\.requiresReplication)
+        fullRules = FullRules(snapshot.rules.filter(\.isEnabled))
         installs += 1
     }
 
     var mayBlock: Bool { !blockingSinks.isEmpty }
+    var hasFullQueue: Bool { fullRules.isAnyFull }
     var hasOverfullSink: Bool { blockingSinks.contains(where: \.isOverfull) }
 
     /// Whether rows that must be replicated have to wait for earlier ones, which are on their way into the shared log.

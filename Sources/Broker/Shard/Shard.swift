@@ -189,7 +189,7 @@ final class Shard: @unchecked Sendable {
                 routes: routes, payloads: payloads, pipeline: pipeline, admission: admission, topics: topics,
                 retained: retained, rules: rules, authorizer: authorizer, flow: flow,
                 inboundFlows: roles?.inboundFlows,
-                commits: commits, storage: storage, context: context),
+                commits: commits, context: context),
             acknowledgements: AcknowledgementHandler(
                 delivery: delivery, rules: rules.events, recorder: roles?.sender,
                 inboundFlows: roles?.inboundFlows, commits: commits, context: context),
@@ -277,6 +277,7 @@ final class Shard: @unchecked Sendable {
         // Before the tick records any time by a clock that was set.
         sessions.followClock()
         context.congestion.hasOverfullSink = rules.sets.hasOverfullSink
+        context.congestion.hasFullQueue = rules.sets.hasFullQueue
         if context.now - previous > Self.stallTime { persistence?.resumeAfterStall() }
     }
 

@@ -253,6 +253,7 @@ package final class ClusterNode: Sendable {
         view.memberCount = max(state.members.count, linked.count + 1)
         view.isDiscovering = view.memberCount == 1 && (before.isPending || before.isClaimed(now: runtime.now))
         view.founder = state.sessionFounder
+        view.featureLevel = state.featureLevel
         return view
     }
 }

@@ -22,6 +22,7 @@ package struct ClusterView: Equatable, Sendable {
     /// Those that have the cluster's log, which after a recovery are fewer than the member list names.
     package var cores: [ConsensusMember] = []
     package var memberCount = 1
+    package var featureLevel: UInt32 = 0
     /// See ``MetaState/sessionFounder``.
     package var founder: UInt64 = 0
 

@@ -8,4 +8,6 @@ package enum ClusterFeatures {
     package static let boundedHistory: UInt32 = 7
     /// Filters have the scope `cluster` by default, and an alert without a key tells a client's topics apart.
     package static let stateDefaults: UInt32 = 10
+    /// The session log has the room of the sessions' queues.
+    package static let queueBudget: UInt32 = 10
 }

@@ -11,6 +11,7 @@ package struct BrokerConfiguration: Sendable {
     package var sysTopics: SysTopicSettings
     package var alarm: AlarmOptions
     package var durability: DurabilityMode
+    package var queues: QueueSettings
     package var rules: RuleFileSettings
     package var log: LogSettings
     /// How long queued work may go on after SIGTERM.
@@ -70,6 +71,8 @@ package struct BrokerConfiguration: Sendable {
                 + "synced within a second: a power loss takes that second), `none` (memory only: a restart loses all "
                 + "sessions, their queues, retained and delayed messages). Several core nodes always sync the session log."
         )
+        queues = QueueSettings(
+            keys.group("queues", doc: "The budget that the queues of actions and persistent sessions share."))
         rules = RuleFileSettings(root: keys)
         log = LogSettings(keys.group("log", doc: "Log output."))
 

@@ -90,17 +90,16 @@ package enum DeliveryFields {
             "mode", .choice("disk", "memory"), doc: "Where rows are queued; default: disk.")
         package static let maximumBytes = Field(
             "max_bytes", .byteSize(.kilobytes(64)...(.gigabytes(1024))),
-            doc:
-                "Defaults to 1GB on disk, or 256MB in memory; more with a large mqtt.max_packet_size."
-        )
+            doc: "By default, only its share of the budget limits a queue on disk, and 256MB one in memory.")
         package static let maximumAge = Field(
             "max_age",
             .durationOrInfinity.limited("a duration of at least 1s, or infinity") {
                 $0.finite.map { $0 >= .seconds(1) } ?? true
             },
-            doc: "Older rows expire; defaults to 24h, or infinity for a file sink.")
+            doc: "Older rows expire; by default none do, or after 1h with `reply`.")
         package static let onFull = Field(
-            "on_full", FieldType<FullPolicy>.choice, default: .dropOldest, doc: "`block` slows publishers down.")
+            "on_full", FieldType<FullPolicy>.choice, default: .refuse,
+            doc: "`refuse` rejects QoS 1 and 2 messages, and `block` slows publishers down.")
         package static let replicate = Field(
             "replicate", FieldType<ReplicationPolicy>.choice, default: .auto,
             doc: "Whether the core nodes of a cluster replicate a disk buffer.")

@@ -17,8 +17,7 @@ extension WorkerSettings {
     /// Queues on disk unless `buffer.mode` says otherwise, and sets the default size.
     mutating func setBuffer(mode: String? = nil, _ environment: SinkEnvironment) {
         isStored = environment.hasStore && mode != "memory"
-        // A memory buffer is as large as that of one of EMQX's workers.
-        maxBytes = max(isStored ? 1 << 30 : 256 << 20, 2 * environment.largestRowBytes)
+        maxBytes = isStored ? Self.unlimitedBytes : max(maxBytes, 2 * environment.largestRowBytes)
     }
 
     /// EMQX's `resource_opts`.

@@ -75,6 +75,7 @@ extension WorkerSettings {
     package static let console: WorkerSettings = {
         var settings = WorkerSettings.file
         settings.maxBytes = 1 << 20
+        settings.onFull = .dropOldest
         settings.batch.maxWait = .zero
         settings.storesRemovedRows = false
         return settings

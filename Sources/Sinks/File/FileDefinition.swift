@@ -21,8 +21,6 @@ extension WorkerSettings {
     /// A file's: EMQX's batches for disk_log, short pauses since a disk is near.
     package static let file: WorkerSettings = {
         var settings = WorkerSettings()
-        settings.maxBytes = 256 << 20
-        settings.maxAge = nil
         settings.order = .total
         settings.inflightWindow = 1
         settings.batch.maxMessages = 1000

@@ -29,8 +29,6 @@ extension SinkDefinition {
         if canReplicate, buffer[DeliveryFields.Buffer.mode] != "memory" {
             worker.replication = buffer[DeliveryFields.Buffer.replicate]
         }
-        // The node that sends the rows applies `max_age`.
-        worker.maxAge = nil
         worker.order =
             switch Self.values(of: FieldSet("", [DeliveryFields.order]), in: action)[DeliveryFields.order] {
             case .none: .none

@@ -146,6 +146,8 @@ struct WebhookSinkType: SinkType {
 
     func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         var worker = WorkerSettings.webhook
+        // The device that asked has stopped waiting by then.
+        if action.values[ReplyFields.reply] != nil { worker.maxAge = .seconds(3600) }
         worker.readDelivery(action, environment)
         worker.senders = action.values[HTTPActionFields.senders]
         return try .webhook(action.name, WebhookSettings(action), worker: worker)

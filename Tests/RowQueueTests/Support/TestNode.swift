@@ -13,10 +13,12 @@ final class TestNode {
     private var manifest = RuleManifest([], generation: 0)
     private var workers: [TestWorker] = []
 
-    init(_ name: String = "n", clock: TestClock = TestClock(), maxSenders: Int = 1) throws {
+    init(
+        _ name: String = "n", clock: TestClock = TestClock(), maxSenders: Int = 1, limits: BudgetLimits = BudgetLimits()
+    ) throws {
         (self.name, self.clock, self.maxSenders) = (name, clock, maxSenders)
         wal = try TestStore()
-        queues = RowQueues(node: name, runtime: clock)
+        queues = RowQueues(node: name, limits: limits, runtime: clock)
         try queues.open(wal.store, hasThread: false)
     }
 

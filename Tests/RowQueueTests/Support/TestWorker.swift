@@ -11,7 +11,8 @@ final class TestWorker: QueueReader, @unchecked Sendable {
     typealias Row = (number: Int, place: RowPlace)
 
     let sinkID = "test"
-    let maxBytes = Int.max
+    let maxBytes = Room.unlimited.bytes
+    private(set) var share = QueueShare()
     let senderPolicy: SenderPolicy
     let queue: ActionQueue
     private(set) var lease: QueueLease?
@@ -60,6 +61,10 @@ final class TestWorker: QueueReader, @unchecked Sendable {
         if restored == nil { restored = lease.scanner.savedBatches { _, _ in 0 } }
         return lease.scanner.scan(uses: { _, _ in 0 }, into: &spans) == .complete ? nil : 0
     }
+
+    var refusesMessages: Bool { share.isReached }
+
+    func follow(_ share: QueueShare) { self.share = share }
 
     func wake() { queue.requestPump() }
 

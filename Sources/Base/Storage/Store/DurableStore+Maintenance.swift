@@ -30,10 +30,11 @@ extension DurableStore {
                 }
                 let isDiskFull = log.admission.contains(.diskFull)
                 if index.isCompactionDue || isDiskFull {
+                    // Dead records may take the room that the queues' budget leaves, but only half of it.
+                    let isShort = isDiskFull || index.deadBytes > freeSpace / 2
                     if let (segment, isOldest) = index.nextVictim(
-                        segmentBytes: options.log.segmentBytes,
-                        room: isDiskFull ? max(0, files.freeBytes(options.log.directory)) : nil,
-                        below: isDiskFull ? .max : min(victimBound, condensationBound))
+                        segmentBytes: options.log.segmentBytes, room: isDiskFull ? freeSpace : nil, isShort: isShort,
+                        below: isDiskFull ? .max : min(isShort ? .max : victimBound, condensationBound))
                     {
                         return .compact(segment, isOldest: isOldest)
                     }
@@ -45,6 +46,8 @@ extension DurableStore {
             return nil
         }
     }
+
+    private var freeSpace: Int { max(0, files.freeBytes(options.log.directory)) }
 
     /// Segments that the snapshot needs are left alone until the next one, when the log is so large that a start would
     /// miss it; not on a full disk, where no next one comes. Under the lock.
@@ -129,6 +132,9 @@ extension DurableStore {
 }
 
 extension StoreIndex {
+    /// See ``StoreUsage/deadBytes``.
+    var deadBytes: Int { segments.reduce(0) { $0 + max(0, ($1?.sealedSize ?? 0) - ($1?.live ?? 0)) } }
+
     /// The segment that is best given up or rewritten now.
     ///
     /// Only the oldest segment can go without a trace: what stands in it about removals concerns itself alone. Of any
@@ -136,8 +142,11 @@ extension StoreIndex {
     ///
     /// - Parameters:
     ///   - room: bytes that are free on a disk that is full; nil on any other.
+    ///   - isShort: the disk needs the room of any segment that has a quarter to free.
     ///   - bound: segments of this number and above are not looked at.
-    func nextVictim(segmentBytes: Int, room: Int?, below bound: UInt32) -> (segment: Segment, isOldest: Bool)? {
+    func nextVictim(segmentBytes: Int, room: Int?, isShort: Bool, below bound: UInt32) -> (
+        segment: Segment, isOldest: Bool
+    )? {
         let share = room == nil ? 4 : 8
         var oldest: Segment?
         var total = 0
@@ -165,7 +174,7 @@ extension StoreIndex {
         guard let best else { return nil }
         if room != nil { return fits(best, room) ? (best, best === oldest) : nil }
         // Removals alone may hold much more than what is needed: then the log is rewritten from the oldest on.
-        return total > 2 * needed + 8 * segmentBytes ? (best, best === oldest) : nil
+        return isShort || total > 2 * needed + 8 * segmentBytes ? (best, best === oldest) : nil
     }
 
     /// Whether a disk that is full has room for what is needed of a segment: it is written once more before the rest is given up. Copies that

@@ -92,12 +92,14 @@ extension StoreIndex {
             segment.control = replayedControl[segment.number] ?? 0
         }
         replayedControl = [:]
+        (entryCount, filledQueues, tableBytes) = (0, 0, 0)
         var missing = MissingContent()
         for queue in Array(queues.values) { finish(queue, &missing) }
         for partition in 0..<Self.partitions {
             for (key, entry) in tables[partition] {
                 if let segment = readable(entry.location, Int(entry.size)) {
                     segment.live += Int(entry.size)
+                    tableBytes += Int(entry.size)
                 } else {
                     missing.add(entry.location, Int(entry.size))
                     tables[partition][key] = nil
@@ -136,6 +138,8 @@ extension StoreIndex {
             return true
         }
         for position in lost { queue.entries.clear(position..<(position + 1)) { _ in } }
+        entryCount += queue.entries.count
+        if queue.entries.count > 0 { filledQueues += 1 }
         queue.nextPosition = queue.committed
         queue.movedEnd = queue.committed
     }

@@ -11,6 +11,10 @@ final class StoreIndex {
     /// In parts, so that a part can be copied while the lock is held.
     var tables = [[TableKey: TableEntry]](repeating: [:], count: partitions)
     var highestQueueID: UInt64 = 0
+    /// See ``StoreUsage``, also for the next two. They are counted anew when the WAL has been read.
+    var entryCount = 0
+    var filledQueues = 0
+    var tableBytes = 0
     private(set) var segments: ContiguousArray<Segment?> = []
     private var firstSegment: UInt32 = 1
     /// A full segment has become worth looking at.
@@ -114,12 +118,20 @@ final class StoreIndex {
     }
 
     func insert(_ entry: QueueEntry, at position: UInt64, in queue: StoredQueue) {
-        if let old = queue.entries.set(position, entry) { release(old) }
+        if let old = queue.entries.set(position, entry) {
+            release(old)
+        } else {
+            entryCount += 1
+            if queue.entries.count == 1 { filledQueues += 1 }
+        }
         if position >= queue.committed { queue.committed = position + 1 }
     }
 
     func remove(_ positions: Range<UInt64>, from queue: StoredQueue) {
+        let count = queue.entries.count
         queue.entries.clear(positions) { release($0) }
+        entryCount -= count - queue.entries.count
+        if count > 0, queue.entries.count == 0 { filledQueues -= 1 }
     }
 
     func setRecord(of queue: StoredQueue, _ location: LogLocation, _ size: Int) {
@@ -133,7 +145,7 @@ final class StoreIndex {
 
     func drop(_ queue: StoredQueue) {
         guard !queue.isDropped else { return }
-        queue.entries.clear(0..<UInt64.max) { release($0) }
+        remove(0..<UInt64.max, from: queue)
         if queue.recordSize > 0 { release(queue.recordSize, in: queue.record.segment) }
         queue.recordSize = 0
         queue.isDropped = true
@@ -142,13 +154,16 @@ final class StoreIndex {
 
     func put(_ key: TableKey, _ location: LogLocation, _ size: Int) {
         let entry = TableEntry(location: location, size: UInt32(size))
+        tableBytes += size
         if let old = tables[Self.partition(key)].updateValue(entry, forKey: key) {
+            tableBytes -= Int(old.size)
             release(Int(old.size), in: old.location.segment)
         }
     }
 
     func delete(_ key: TableKey) {
         guard let old = tables[Self.partition(key)].removeValue(forKey: key) else { return }
+        tableBytes -= Int(old.size)
         release(Int(old.size), in: old.location.segment)
     }
 }

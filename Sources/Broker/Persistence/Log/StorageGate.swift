@@ -46,7 +46,7 @@ final class StorageGate: StorageStatus {
         congestion.isBroadcastBehind = logs.writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isBroadcastQueueLong = logs.writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = logs.local?.refuses == true || state.refusesWrites
-        congestion.mayRefuseMessages =
+        congestion.mayRefuseWrites =
             congestion.isStorageRefusing || rules.sets.refusesRows
             || rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.lacksFilters

@@ -2,6 +2,8 @@ import Buffers
 import Consensus
 import Logging
 import Membership
+import Mesh
+import RowQueue
 import Sessions
 import Storage
 import Synchronization
@@ -157,6 +159,9 @@ final class SessionLogLoop {
         }
         server?.clusterID = view?.clusterID ?? 0
         server?.fenceMissing(now: now)
+        if view.map({ $0.featureLevel >= ClusterFeatures.queueBudget }) ?? true {
+            server?.setRoom(service.rows.sessionLimit)
+        }
         service.client.setReport { report in
             report.applied = replica.isCurrent ? replica.machine.position.sequence : nil
             report.isDiskFull = replica.machine.store.log.admission.contains(.diskFull)

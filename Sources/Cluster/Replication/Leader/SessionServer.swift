@@ -3,6 +3,7 @@ import Consensus
 import DequeModule
 import Logging
 import Membership
+import RowQueue
 import Sessions
 import Storage
 
@@ -35,6 +36,8 @@ final class SessionServer {
     /// The runs that this leader has fenced since they became unfit.
     private var relieved: Set<UInt64> = []
     private var announced: (announcement: Announcement, at: Int64)?
+    /// Nil until this leader has proposed one.
+    private var proposedRoom: Room?
     /// On a lone node, updates wait until the WAL has their round.
     private var held: Deque<(sequence: UInt64, message: OutputBuffer, endpoint: Endpoint)> = []
 
@@ -245,6 +248,13 @@ final class SessionServer {
             room -= broadcast.filter.utf8.count + 8
             return true
         }
+    }
+
+    /// Puts the sessions' room into the log, so that all cores drop the same messages.
+    func setRoom(_ room: Room) {
+        guard term != nil, room != proposedRoom ?? machine.room else { return }
+        proposedRoom = room
+        proposer.propose(LogEntry.room(room).encoded)
     }
 
     // MARK: Fencing

@@ -1,4 +1,5 @@
 package import Buffers
+package import RowQueue
 
 /// One step of the ``SessionMachine``. The leader proposes all of them.
 package enum LogEntry {
@@ -11,6 +12,8 @@ package enum LogEntry {
     case barrier(token: UInt64)
     /// Removes a message that the leader's store cannot give back.
     case removeDamaged(epoch: UInt64, position: UInt64)
+    /// Sets what each session's queue is compared with. From feature level 10 on. [ADR-0079]
+    case room(Room)
 
     /// The first byte of an encoded batch.
     package static let batchKind: UInt8 = 1
@@ -38,6 +41,9 @@ package enum LogEntry {
             buffer.append(5 as UInt8)
             buffer.append(littleEndian: epoch)
             buffer.append(littleEndian: position)
+        case .room(let room):
+            buffer.append(6 as UInt8)
+            room.append(to: buffer)
         }
     }
 
@@ -49,6 +55,7 @@ package enum LogEntry {
         case 3: self = .fence(run: input.integer(), heirs: input.list { $0.integer() })
         case 4: self = .barrier(token: input.integer())
         case 5: self = .removeDamaged(epoch: input.integer(), position: input.integer())
+        case 6: self = .room(Room(&input))
         default: return nil
         }
         if input.hasFailed { return nil }

@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 import Storage
 
 /// Puts messages into the sessions' queues, keeps these within their limits, and removes acknowledged messages.
@@ -44,6 +45,7 @@ final class MessageQueues {
             }
             dropExcess(of: match.session, publish)
         }
+        if state.room != .unlimited, matches.count >= Broadcast.minSessions { dropExcess(ofBroadcast: publish) }
     }
 
     private func publishToGroup(_ publish: Publish, from run: UInt64) throws(StorageError) {
@@ -120,18 +122,50 @@ final class MessageQueues {
         return true
     }
 
-    /// Drops the oldest messages that the holder cannot have sent.
+    /// Applies the limits that the user has set, and then the queue's share.
     @inline(__always)
     private func dropExcess(of session: SessionState, _ publish: Publish) {
-        let (maxMessages, maxBytes) = (Int(publish.maxMessages), Int(clamping: publish.maxBytes))
-        guard session.queue.count > maxMessages || session.queue.bytes > maxBytes else { return }
+        let limit = Room(bytes: Int(clamping: publish.maxBytes), entries: Int(publish.maxMessages))
+        if session.queue.exceeds(limit) { drop(from: session, beyond: limit) }
+        if session.queue.exceeds(state.room) { displace(in: session, beyond: state.room, by: publish) }
+    }
+
+    /// The sessions of one broadcast filter share the room of one queue. Their messages are on disk once, so only the
+    /// number of entries counts.
+    private func dropExcess(ofBroadcast publish: Publish) {
+        func isOverShare(_ matches: [SubscriptionIndex.Match]) -> Bool {
+            matches.reduce(0) { $0 + $1.session.queue.count } > state.room.entries
+        }
+        guard isOverShare(matches) else { return }
+        for filter in state.subscriptions.broadcastFilters(on: Bytes(rebasing: publish.body[publish.topic])) {
+            let members = matches.filter { $0.session.subscriptions[filter] != nil }
+            guard isOverShare(members) else { continue }
+            let share = Room(bytes: state.room.bytes, entries: state.room.entries / members.count)
+            for member in members where member.session.queue.exceeds(share) {
+                displace(in: member.session, beyond: share, by: publish)
+            }
+        }
+    }
+
+    /// A new message displaces up to twice its size. So a queue yields room gradually, and a disk that is short for a
+    /// moment does not empty it.
+    private func displace(in session: SessionState, beyond share: Room, by publish: Publish) {
+        let queue = (bytes: session.queue.bytes, count: session.queue.count)
+        let limit = Room(
+            bytes: max(share.bytes, queue.bytes - 2 * publish.body.count, publish.body.count),
+            entries: max(share.entries, queue.count - 2, 1))
+        drop(from: session, beyond: limit)
+    }
+
+    /// Drops the oldest messages that the holder cannot have sent.
+    private func drop(from session: SessionState, beyond limit: Room) {
         let status = session.status
         let sent = session.queue.count(below: status.sentBelow)
         let inflight = max(sent, status.isOnline ? min(Int(status.maxInflight), session.queue.count) : 0)
-        let inflightBytes = session.queue.bytes > maxBytes ? session.queue.bytes(ofFirst: inflight) : 0
+        let inflightBytes = session.queue.bytes > limit.bytes ? session.queue.bytes(ofFirst: inflight) : 0
         let first = max(sent, session.windowCount)
         while first < session.queue.count,
-            session.queue.count - inflight > maxMessages || session.queue.bytes - inflightBytes > maxBytes
+            session.queue.count - inflight > limit.entries || session.queue.bytes - inflightBytes > limit.bytes
         {
             let position = session.queue[first].position
             assert(position >= status.sentBelow, "A message that may have been sent is never dropped.")
@@ -139,4 +173,9 @@ final class MessageQueues {
             _ = remove(position..<position + 1, from: session)
         }
     }
+}
+
+extension SessionQueue {
+    @inline(__always)
+    fileprivate func exceeds(_ limit: Room) -> Bool { count > limit.entries || bytes > limit.bytes }
 }

@@ -1,5 +1,5 @@
 package import Buffers
-import RowQueue
+package import RowQueue
 package import Storage
 
 /// The sessions of a cluster, their queues, delayed messages and the sinks' backlogs: a deterministic state machine over
@@ -42,6 +42,8 @@ package final class SessionMachine {
     package var lastEpoch: UInt64 { state.lastEpoch }
     /// The last entry that has added a message, a row or a subscription.
     package var lastDataSequence: UInt64 { state.lastDataSequence }
+    /// See ``LogEntry/room(_:)``.
+    package var room: Room { state.room }
     package var nodes: [UInt64: NodeRecord] { state.nodes }
     /// In no order, and with those that have ended and are being drained.
     package var sessions: some Collection<SessionState> { state.sessionsByEpoch.values }
@@ -123,6 +125,7 @@ package final class SessionMachine {
             case .register(let registration): try NodeTable(state: state).register(registration)
             case .fence(let run, let heirs): try NodeTable(state: state).fence(run, heirs: heirs)
             case .barrier(let token): state.observer?.reachedBarrier(token)
+            case .room(let room): state.room = room
             case .removeDamaged(let epoch, let position):
                 guard let session = state.sessionsByEpoch[epoch], position < .max else { break }
                 try queues.acknowledge(position..<position + 1, of: session)

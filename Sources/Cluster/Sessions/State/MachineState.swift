@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 import Storage
 
 /// How far a machine has applied the log.
@@ -47,6 +48,8 @@ final class MachineState {
     var lastRelease: UInt64 = 0
     /// See ``SessionMachine/lastDataSequence``.
     var lastDataSequence: UInt64 = 0
+    /// See ``LogEntry/room(_:)``.
+    var room = Room.unlimited
     var nodes: [UInt64: NodeRecord] = [:]
     var sessionsByID: [UInt64: SessionState] = [:]
     var sessionsByEpoch: [UInt64: SessionState] = [:]
@@ -154,6 +157,7 @@ final class MachineState {
                 value.append(littleEndian: number)
             }
             value.append(littleEndian: lastDataSequence)
+            if room != .unlimited { room.append(to: value) }
         }
         store.log.setBackedByRaft(position.isReplicated)
         return try writesCommits ? store.commit(batch, writingNow: true) : store.commitUnwritten(batch)

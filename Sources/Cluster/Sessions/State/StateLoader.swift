@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 import Storage
 
 /// Reads a ``MachineState`` from its store. Entries whose session was lost to damage are deleted.
@@ -42,6 +43,7 @@ struct StateLoader {
             state.resumeOffset = Int(clamping: input.integer(UInt64.self))
             (state.lastEpoch, state.lastID, state.lastRelease) = (input.integer(), input.integer(), input.integer())
             state.lastDataSequence = input.isAtEnd ? state.position.sequence : input.integer()
+            if !input.isAtEnd { state.room = Room(&input) }
         }
         guard format == MachineState.format else {
             throw .unsupportedFormat(path: state.store.log.options.directory, version: UInt32(format))

@@ -143,6 +143,13 @@ final class SubscriptionIndex {
         broadcastFilters.filter { $0.qos > 0 }.map { Broadcast(filter: $0.filter, sessions: filters[$0] ?? 0) }
     }
 
+    /// The filters of at least ``Broadcast/minSessions`` sessions that match the topic, in the same order on all cores.
+    func broadcastFilters(on topic: Bytes) -> [[UInt8]] {
+        Set(broadcastFilters.map { Array($0.filter.utf8) })
+            .filter { $0.withUnsafeBytes { TopicSyntax.matches(filter: $0, topic: topic) } }
+            .sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
     /// By group, the members among which ``choose(_:from:)`` decides, in its order.
     var candidates: [[UInt8]: [SessionState]] {
         groups.mapValues { members in

@@ -46,40 +46,28 @@ package struct RuleFileSettings: Sendable {
     }
 }
 
+/// Without these limits, dead letters stay until they are replayed or purged.
 package struct DeadLetterSettings: Sendable {
-    package var maxAge: Duration
-    package var maxBytes: Int
-    private var ruleBytes: Int
-    private var isRuleLimitSet: Bool
+    package var maxAge: Duration?
+    package var maxBytes: Int?
+    package var maxBytesPerRule: Int?
 
-    /// By default, a few of the largest messages fit.
-    package func maxBytesPerRule(maxPacketSize: Int) -> Int {
-        isRuleLimitSet ? ruleBytes : max(ruleBytes, 4 * maxPacketSize)
-    }
-
-    /// - Parameters: nil stands for the key's default.
-    package init(maxAge: Duration? = nil, maxBytes: Int? = nil) {
-        self.init(KeySection())
-        if let maxAge { self.maxAge = maxAge }
-        if let maxBytes { self.maxBytes = maxBytes }
-    }
+    package init() {}
 
     init(_ keys: KeySection) {
         maxAge = keys.declare(
-            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), default: .seconds(7 * 86_400), emqx: .absent,
-            doc: "Older dead letters are deleted and counted.")
+            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), emqx: .absent,
+            doc: "Older dead letters are deleted and counted. By default, none expire.")
         maxBytes =
             keys.declare(
-                "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1), emqx: .absent,
-                doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted."
-            ).bytes
-        ruleBytes =
+                "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), emqx: .absent,
+                doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted. "
+                    + "By default, they count against their action's share of the budget.")?.bytes
+        maxBytesPerRule =
             keys.declare(
-                "max_bytes_per_rule", .byteSize(.kilobytes(0) ... .gigabytes(1024)), default: .megabytes(8),
-                emqx: .absent,
+                "max_bytes_per_rule", .byteSize(.kilobytes(0) ... .gigabytes(1024)), emqx: .absent,
                 doc: "Maximum size of the messages on which one rule has failed, apart from `max_bytes`. "
-                    + "Above it, they are deleted and counted. With 0, none are kept. Unless it is set, it is at least four times `mqtt.max_packet_size`."
-            ).bytes
-        isRuleLimitSet = keys.isSet("max_bytes_per_rule")
+                    + "Above it, they are deleted and counted. With 0, none are kept. "
+                    + "By default, they have a share of the budget.")?.bytes
     }
 }

@@ -2,12 +2,15 @@ import Buffers
 import DequeModule
 import RowQueue
 
-/// The rows that shards have handed over and the worker has not taken, within `buffer.max_bytes`. A ``SinkInbox`` guards it.
+/// The rows that shards have handed over and the worker has not taken, within `buffer.max_bytes` and the queue's share. A ``SinkInbox`` guards it.
 struct InboxBuffer {
     /// While the worker hangs in a write, the outcomes beyond these are not recorded.
     private static let maxOutcomes = 100_000
+    /// Without `max_bytes`, the buffer is full when a worker that hangs has left so many bytes here, in memory.
+    private static let maxUntakenBytes = 256 << 20
 
     var settings: WorkerSettings
+    var share = QueueShare()
     var uses = UseCounters()
     private(set) var chunks = Deque<RowChunk>()
     /// Of ``chunks``, like the next.
@@ -15,7 +18,7 @@ struct InboxBuffer {
     private(set) var rows = 0
     /// Of the rows that the worker has.
     var takenBytes = 0
-    /// Of the replicated rows of all senders, if there are several and the buffer blocks.
+    /// Of the replicated rows of all senders, if there are several and the buffer drops no rows.
     var queueBytes = 0
     /// False between two leases, when stored rows are missing from these counts.
     private(set) var hasAllRows = true
@@ -25,8 +28,9 @@ struct InboxBuffer {
     var pendingDrop = 0
     /// Of the rows that have ended here. The worker takes what it has collected.
     var exit = RowExit(maxOutcomes: InboxBuffer.maxOutcomes)
-    /// Since when publishers are to wait; 0 if they are not.
+    /// Since when it is full, so that publishers are refused or wait; 0 if it is not, or drops rows instead.
     private(set) var congestedSince: Int64 = 0
+    private var exceedsMaxBytes = false
     /// See ``LeaseScanner/localEnds()``. Nil while the worker has no lease for local rows, which then stay in their log.
     var scannedEnds: [Int: UInt64]?
     /// The worker has ended.
@@ -36,8 +40,11 @@ struct InboxBuffer {
     init(_ settings: WorkerSettings) { self.settings = settings }
 
     var heldBytes: Int { bytes + takenBytes - pendingDrop }
-    /// With `on_full: block`, the appenders drop expendable rows meanwhile.
-    var isOverfull: Bool { congestedSince != 0 && heldBytes / 2 >= settings.maxBytes }
+    /// The size at which `drop_oldest` and `drop_newest` drop rows.
+    var dropLimit: Int { min(settings.maxBytes, share.bytes) }
+    /// The appenders drop expendable rows meanwhile.
+    var isOverfull: Bool { congestedSince != 0 && (heldBytes / 2 >= settings.maxBytes || bytes / 2 > maxUntaken) }
+    private var maxUntaken: Int { settings.maxBytes == WorkerSettings.unlimitedBytes ? Self.maxUntakenBytes : 1 << 60 }
 
     // MARK: Arrivals
 
@@ -45,7 +52,7 @@ struct InboxBuffer {
     /// - Returns: an empty chunk for the appender, and whether none of its rows was dropped.
     mutating func add(_ chunk: RowChunk, now: Int64) -> (empty: RowChunk, isAccepted: Bool) {
         var room = Int.max
-        let (maxBytes, held) = (settings.maxBytes, heldBytes)
+        let (maxBytes, held) = (min(dropLimit, heldBytes - bytes + maxUntaken), heldBytes)
         if settings.onFull == .dropNewest { room = maxBytes - held }
         var count = 0
         var scanned: (stream: Int, end: UInt64) = (0, 0)
@@ -115,7 +122,7 @@ struct InboxBuffer {
     /// The worker drops its rows, which are older. If it does not come round, as during a write that hangs, these go.
     private mutating func makeRoom(_ excess: Int) {
         var left = excess
-        if bytes < max(settings.maxBytes / 8, 4 * RowChunk.size) {
+        if bytes < max(min(dropLimit / 8, 128 << 20), 4 * RowChunk.size) {
             let share = min(left, max(0, takenBytes - pendingDrop))
             pendingDrop += share
             left -= share
@@ -158,11 +165,14 @@ struct InboxBuffer {
 
     /// Publishers go on once a fifth is free.
     mutating func updateCongestion(_ now: Int64) {
-        if settings.onFull != .block || isClosed
-            || hasAllRows && max(bytes + takenBytes, queueBytes) < settings.maxBytes / 5 * 4
-        {
+        if hasAllRows, max(bytes + takenBytes, queueBytes) < settings.maxBytes / 5 * 4 {
+            exceedsMaxBytes = false
+        } else if max(heldBytes, queueBytes) > settings.maxBytes {
+            exceedsMaxBytes = true
+        }
+        if settings.onFull.drops || isClosed || !exceedsMaxBytes && !share.isReached && bytes <= maxUntaken {
             congestedSince = 0
-        } else if congestedSince == 0, max(heldBytes, queueBytes) > settings.maxBytes {
+        } else if congestedSince == 0 {
             congestedSince = now
         }
     }

@@ -215,13 +215,14 @@ final class RowFeed: @unchecked Sendable {
     /// - Parameters: the bytes of the new rows of this sender, and of the others.
     private func excess(found: Int, skipped: Int) -> Arrivals {
         let (total, unscanned) = lease.scanner.sharedBytes
+        let maxBytes = onFull.drops ? min(maxBytes, queue.share.bytes) : maxBytes
         switch onFull {
         case .dropOldest where total > maxBytes:
             return Arrivals(oldestEnds: lease.scanner.ends(ofOldest: total - maxBytes))
         case .dropNewest where total - unscanned > maxBytes && found > 0:
             let fraction = min(1, Double(total - unscanned - maxBytes) / Double(found + skipped))
             return Arrivals(excessBytes: Int(Double(found) * fraction))
-        case .block:
+        case .refuse, .block:
             let isChanged = inbox.withBuffer { exchange(&$0.queueBytes, with: total) != total }
             if isChanged, total > maxBytes || inbox.isCongested { inbox.wake() }
             return Arrivals()

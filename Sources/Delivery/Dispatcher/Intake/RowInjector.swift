@@ -76,7 +76,9 @@ final class RowInjector: @unchecked Sendable {
 
     /// Whether that many more bytes leave a tenth of the buffer for new rows. An empty buffer takes anything.
     func hasRoom(for bytes: Int, beside held: Int) -> Bool {
-        held + bytes <= version.settings.maxBytes / 10 * 9 || held == 0 && bytes <= version.settings.maxBytes
+        // Dead letters only change their place within the budget, unless the sink would drop rows for them.
+        let limit = min(version.settings.maxBytes, version.settings.onFull.drops ? queue.share.bytes : .max)
+        return held + bytes <= limit / 10 * 9 || held == 0 && bytes <= limit
     }
 
     /// Queues the rows that `append` makes, and stores them if the sink's buffer is on disk.

@@ -28,8 +28,7 @@ package final class SinkAppender {
     private let inbox: SinkInbox
     private let queue: ActionQueue
     private let writer: QueueWriter?
-    /// `on_full: block`.
-    private let blocks: Bool
+    private let onFull: FullPolicy
     private var chunk = RowChunk()
     /// The frames that it has dropped, for the inbox to count and trace.
     private let overflow = OutputBuffer()
@@ -57,7 +56,7 @@ package final class SinkAppender {
         self.queue = queue
         isStored = version.settings.isStored
         requiresReplication = version.settings.requiresReplication
-        blocks = version.settings.onFull == .block
+        onFull = version.settings.onFull
         encoder = RowEncoder(version.format, nanoseconds: nanoseconds)
         sinkID = version.definition.id
         archiveKey = version.definition.archiveKey
@@ -90,7 +89,7 @@ package final class SinkAppender {
         lastID.low &+= 1
         var event = event
         if archiveKey != 0 { event.archives = 0 }
-        let isDropped = blocks && event.isExpendable && isOverfull
+        let isDropped = event.isExpendable && dropsExpendableRow(isQoS0: event.isQoS0)
         let output = isDropped ? overflow : chunk.buffer
         let mark = output.count
         do throws(EvaluationError) {
@@ -112,7 +111,7 @@ package final class SinkAppender {
     package func append(use: RuleUse, event: RowEvent, packing pack: (OutputBuffer) -> Void) -> Bool {
         assert(takesPackedRows, "Other sinks render their rows.")
         lastID.low &+= 1
-        let isDropped = blocks && event.isExpendable && isOverfull
+        let isDropped = event.isExpendable && dropsExpendableRow(isQoS0: event.isQoS0)
         let output = isDropped ? overflow : chunk.buffer
         let mark = output.count
         output.reserve(RowHeader.size)
@@ -127,10 +126,12 @@ package final class SinkAppender {
         return !exchange(&isDirty, with: true)
     }
 
-    /// `on_full: block` drops no row once it is queued, since it may have been acknowledged. Its bound for the producers that
-    /// cannot wait applies here.
-    private var isOverfull: Bool {
-        writer?.usesSharedLog(isAwaited: false) == true ? queue.isOverfull : inbox.isOverfull
+    /// `refuse` and `block` drop no row once it is queued, since it may have been acknowledged. Their bounds for the
+    /// producers that can neither wait nor be refused apply here.
+    private func dropsExpendableRow(isQoS0: Bool) -> Bool {
+        guard !onFull.drops, inbox.isCongested || queue.isFullElsewhere || queue.isOverfull else { return false }
+        if isQoS0 && onFull == .refuse || inbox.isBeyondShare { return true }
+        return writer?.usesSharedLog(isAwaited: false) == true ? queue.isOverfull : inbox.isOverfull
     }
 
     @inline(never)
@@ -169,7 +170,9 @@ package final class SinkAppender {
             targetLength: 0, headersLength: 0, bodyLength: records.count + 1, orderKey: 0,
             eventMilliseconds: milliseconds,
             id: lastID, use: recordsUse)
-        withOutput { output in
+        let isDropped = dropsExpendableRow(isQoS0: false)
+        withOutput { queued in
+            let output = isDropped ? overflow : queued
             let mark = output.count
             output.reserve(RowHeader.size)
             output.advance(RowHeader.size)

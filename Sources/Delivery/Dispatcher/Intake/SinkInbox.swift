@@ -27,6 +27,8 @@ final class SinkInbox: Sendable {
         var report = RowExit.Report()
         var outcomes: [TracedOutcome] = []
         var congestedSince: Int64 = 0
+        /// See ``InboxBuffer/dropLimit``.
+        var dropLimit = Int.max
     }
 
     private struct State {
@@ -42,20 +44,28 @@ final class SinkInbox: Sendable {
     private let state: Mutex<State>
     private let congested = Atomic(false)
     private let overfull = Atomic(false)
+    private let exceedsShare = Atomic(false)
+    private let fullQueues: FullQueues
     private let runtime: any Runtime
     private let wakeUp: @Sendable () -> Void
 
     /// - Parameter wakeUp: wakes the worker's thread. It must not block.
-    init(_ settings: WorkerSettings, runtime: any Runtime, wakeUp: @escaping @Sendable () -> Void) {
+    init(
+        _ settings: WorkerSettings, _ fullQueues: FullQueues, runtime: any Runtime,
+        wakeUp: @escaping @Sendable () -> Void
+    ) {
+        self.fullQueues = fullQueues
         state = Mutex(State(buffer: InboxBuffer(settings)))
         self.runtime = runtime
         self.wakeUp = wakeUp
     }
 
-    /// Whether `on_full: block` asks publishers to wait.
+    /// Whether `on_full` refuses publishers, or asks them to wait.
     var isCongested: Bool { congested.load(ordering: .relaxed) }
     /// See ``InboxBuffer/isOverfull``.
     var isOverfull: Bool { overfull.load(ordering: .relaxed) }
+    /// See ``QueueShare/isExceeded``.
+    var isBeyondShare: Bool { exceedsShare.load(ordering: .relaxed) }
 
     var renderError: (text: String, at: Int64)? { state.withLock { $0.renderError } }
 
@@ -106,11 +116,24 @@ final class SinkInbox: Sendable {
         return added.isAccepted
     }
 
+    func follow(_ share: QueueShare) {
+        exceedsShare.store(share.isExceeded, ordering: .relaxed)
+        let now = runtime.nanoseconds
+        let wakes = state.withLock { state in
+            state.buffer.share = share
+            state.buffer.updateCongestion(now)
+            publishCongestion(&state)
+            return state.hasNews && Self.wake(&state)
+        }
+        if wakes { wakeUp() }
+    }
+
     private func publishCongestion(_ state: inout State) {
         if state.buffer.isOverfull != isOverfull { overfull.store(state.buffer.isOverfull, ordering: .relaxed) }
         let isCongested = state.buffer.congestedSince != 0
         guard isCongested != self.isCongested else { return }
         congested.store(isCongested, ordering: .relaxed)
+        fullQueues.noteChange()
         state.hasNews = true
     }
 
@@ -153,6 +176,7 @@ final class SinkInbox: Sendable {
             round.report = exchange(&state.buffer.exit.report, with: RowExit.Report())
             round.outcomes = exchange(&state.buffer.exit.outcomes, with: [])
             round.congestedSince = state.buffer.congestedSince
+            round.dropLimit = state.buffer.dropLimit
         }
     }
 

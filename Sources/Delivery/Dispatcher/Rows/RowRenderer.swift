@@ -20,8 +20,10 @@ package struct RowEvent {
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.
     package var isExactlyOnce = false
-    /// No acknowledgement depends on its rows, so an overfull buffer with `on_full: block` drops them.
+    /// No acknowledgement depends on its rows, so a buffer that is far beyond its bound drops them.
     package var isExpendable = false
+    /// It is about a QoS 0 message, so a full buffer with `on_full: refuse` drops its rows.
+    package var isQoS0 = false
     /// Unless 0, the shared log takes the row only from the holder of this session; see ``HolderCondition``.
     package var requiredEpoch: UInt64 = 0
     /// See ``RowTrace/archives``; 0 if the row's outcome is not recorded.

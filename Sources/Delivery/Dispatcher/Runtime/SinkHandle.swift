@@ -83,13 +83,16 @@ package final class SinkHandle: Sendable {
 
     /// Whether the publishers of its rules are to wait: the buffer is full with `on_full: block`, or the shared log is behind.
     package var isCongested: Bool {
-        blocks && (inbox.isCongested || queue.isFullElsewhere) || mayReplicate && queue.holdsPublishers
+        blocks && control.isFull || mayReplicate && queue.holdsPublishers
     }
 
     /// Whether it blocks, and its buffer is so far beyond its bound that publishers are to wait before their messages.
-    package var isOverfull: Bool { blocks && (inbox.isOverfull || queue.isOverfull) }
+    package var isOverfull: Bool { blocks && (inbox.isOverfull || inbox.isBeyondShare || queue.isOverfull) }
 
-    /// Whether QoS 1 and 2 messages are refused at present.
+    /// Whether QoS 1 and 2 messages are refused because its queue is full. See ``FullQueues/version``.
+    package var isFull: Bool { version.settings.onFull == .refuse && control.isFull }
+
+    /// Whether they are refused because its rows cannot be replicated.
     package var refusesRows: Bool { requiresReplication && queue.refusesRows }
 
     /// Whether they have to wait until earlier rows are in the shared log.
@@ -108,7 +111,7 @@ package final class SinkHandle: Sendable {
     package var hasMovableRows: Bool { mayReplicate && queue.ownRows > 0 }
 
     /// In bytes. A replay leaves half of the buffer to live traffic.
-    package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }
+    package var roomForReplay: Int { min(version.settings.maxBytes, queue.share.bytes) / 2 - injector.heldBytes }
 
     /// Makes ``roomForReplay`` count the appender's new rows at once, although the shared log reports them later. Before
     /// the appender stores them.

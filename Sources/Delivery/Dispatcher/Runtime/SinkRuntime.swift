@@ -163,7 +163,7 @@ package final class SinkRuntime: Sendable {
         let loop = if let ownLoop { ownLoop } else { try makeLoop(for: sink.definition, &state) }
         defer { if sink.definition.thread == nil, polledLoop == nil { loop.stop() } }
         let slot = SinkLoop.Slot()
-        let inbox = SinkInbox(version.settings, runtime: queues.runtime) { loop.wake(slot) }
+        let inbox = SinkInbox(version.settings, queue.fullQueues, runtime: queues.runtime) { loop.wake(slot) }
         let control = WorkerControl(version, queue, inbox, runtime: queues.runtime)
         let log = DeliveryLog(classes: sink.definition.responseClasses)
         queue.attach(control)

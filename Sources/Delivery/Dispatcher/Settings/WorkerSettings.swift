@@ -25,10 +25,15 @@ package enum DeliveryOrder: Sendable {
 
 /// What happens to rows when the buffer is full.
 package enum FullPolicy: String, Sendable, CaseIterable {
+    /// QoS 1 and 2 messages are refused until the buffer is four fifths full, and the rows of QoS 0 messages are dropped.
+    case refuse
     case dropOldest = "drop_oldest"
     case dropNewest = "drop_newest"
     /// Publishers are paused until the buffer is four fifths full. At twice the limit the newest rows are dropped.
     case block
+
+    /// Whether it drops rows whose messages were acknowledged.
+    package var drops: Bool { self == .dropOldest || self == .dropNewest }
 }
 
 /// How many cores send an action's replicated rows.
@@ -103,17 +108,20 @@ package struct BatchSettings: Sendable {
 
 /// How a sink's rows are queued and retried, whatever its type.
 package struct WorkerSettings: Sendable {
-    /// Of all rows that are queued or in flight, on disk and in memory.
-    package var maxBytes = 1 << 30
+    /// The ``maxBytes`` of a queue that only its share of the budget limits.
+    package static let unlimitedBytes = Room.unlimited.bytes
+
+    /// Of all rows that are queued or in flight, on disk and in memory. The default is that of one of EMQX's workers.
+    package var maxBytes = 256 << 20
     /// Whether rows are in a log until they have their outcome.
     package var isStored = false
     /// For stored rows in a cluster.
     package var replication = ReplicationPolicy.never
     /// The bytes of stored rows that are in memory too.
     package var memoryBytes = 64 << 20
-    package var onFull = FullPolicy.dropOldest
+    package var onFull = FullPolicy.refuse
     /// Nil for no limit.
-    package var maxAge: Duration? = .seconds(86_400)
+    package var maxAge: Duration?
     package var order = DeliveryOrder.client
     /// The text of the template of ``DeliveryOrder/key(_:)``.
     package var orderKey = ""

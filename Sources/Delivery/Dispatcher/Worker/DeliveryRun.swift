@@ -64,10 +64,10 @@ final class DeliveryRun {
             backlog.append(chunk.format === encoder.format ? chunk : convert(chunk), isOlder: isOlder)
         }
         areMemoryRowsOlder = false
-        if let arrivals = feed.take(takesRows: backlog.takesRows) { take(arrivals) }
+        if let arrivals = feed.take(takesRows: backlog.takesRows) { take(arrivals, maxBytes: round.dropLimit) }
         if round.dropBytes > 0 { limits.dropOldest(bytes: round.dropBytes) }
-        if settings.onFull == .dropOldest, ledger.bytes > settings.maxBytes {
-            limits.dropOldest(bytes: ledger.bytes - settings.maxBytes)
+        if settings.onFull == .dropOldest, ledger.bytes > round.dropLimit {
+            limits.dropOldest(bytes: ledger.bytes - round.dropLimit)
         }
         backlog.advance()
         limits.expire(clock.uptimeNanoseconds)
@@ -100,13 +100,13 @@ final class DeliveryRun {
         return made
     }
 
-    private func take(_ arrivals: RowFeed.Arrivals) {
+    private func take(_ arrivals: RowFeed.Arrivals, maxBytes: Int) {
         readError = arrivals.readError
         for (key, rows) in arrivals.batches {
             for part in rows.parts { adopt(part.span) }
             backlog.append(batch: rows, savedKey: key)
         }
-        var limit = settings.maxBytes
+        var limit = maxBytes
         if arrivals.excessBytes > 0 {
             limit = arrivals.spans.reduce(ledger.bytes - arrivals.excessBytes) { $0 + $1.bytes }
         }

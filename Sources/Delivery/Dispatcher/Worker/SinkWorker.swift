@@ -88,7 +88,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             if exchange(&idleState, with: state) != state || reporter.connection == .connecting { reporter.note(state) }
             deadline = min(deadline, now + .second)
         }
-        deadline = min(deadline, reporter.publish(run, connection, heldSince: round.congestedSince, now))
+        deadline = min(deadline, reporter.publish(run, connection, fullSince: round.congestedSince, now))
         return deadline > now && inbox.prepareToSleep(sleep, isReportingDrops: reporter.isReportingLoss)
             ? deadline : now
     }
@@ -158,7 +158,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             guard run.runningWrites < writes else { continue }
             now = control.runtime.nanoseconds
             run.settle()
-            _ = reporter.publish(run, connection, heldSince: round.congestedSince, now)
+            _ = reporter.publish(run, connection, fullSince: round.congestedSince, now)
         }
         return run.finishRound(now, canSend: connection.sink != nil)
     }

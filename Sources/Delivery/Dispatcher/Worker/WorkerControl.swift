@@ -156,6 +156,9 @@ final class WorkerControl: QueueReader {
     var sinkID: String { state.withLock { $0.orders.version.definition.id } }
     var isSending: Bool { state.withLock { $0.isSending } }
     var maxBytes: Int { state.withLock { $0.orders.version.settings.maxBytes } }
+    var refusesMessages: Bool { isFull && state.withLock { $0.orders.version.settings.onFull == .refuse } }
+    /// It says nothing about a buffer that drops rows.
+    var isFull: Bool { inbox.isCongested || queue.isFullElsewhere }
 
     var senderPolicy: SenderPolicy { state.withLock { $0.orders.version }.settings.senderPolicy }
 
@@ -183,6 +186,8 @@ final class WorkerControl: QueueReader {
     }
 
     func pump() -> Int64? { state.withLock { $0.orders.feed }?.pump() }
+
+    func follow(_ share: QueueShare) { inbox.follow(share) }
 
     func wake() { inbox.wake() }
 }

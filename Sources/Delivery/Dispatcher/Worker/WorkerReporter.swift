@@ -94,8 +94,9 @@ struct WorkerReporter {
     }
 
     /// - Returns: when to be called again.
-    mutating func publish(_ run: DeliveryRun?, _ sink: SinkConnection, heldSince: Int64, _ now: Int64) -> Int64 {
+    mutating func publish(_ run: DeliveryRun?, _ sink: SinkConnection, fullSince: Int64, _ now: Int64) -> Int64 {
         if let run { collect(run, now) }
+        let heldSince = fullSince != 0 && control.orders.version.settings.onFull == .block ? fullSince : 0
         var hasNewProblems = losses.update(
             heldSince: heldSince, reason: lastFailure ?? connection.reason, now: now, logger)
         if replies.update(now, logger) { hasNewProblems = true }
@@ -118,7 +119,7 @@ struct WorkerReporter {
         report.health.refusedRows = refusals.rows
         report.health.limiter = run?.limiter(of: sink.sink, now)
         report.health.isUnreachable = receiver.isUnreachable
-        report.health.isFull = heldSince != 0
+        report.health.isFull = fullSince != 0
         // Before the counters, so that those who see them see the state too.
         control.publish(report)
         if let run {

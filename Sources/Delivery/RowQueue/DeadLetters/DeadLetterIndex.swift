@@ -5,31 +5,55 @@ struct DeadLetterIndex {
         let sink: String
     }
 
-    /// Consecutive dead letters of one queue, in ascending order.
-    private var runs: [(first: UInt64, owner: Owner)] = []
+    struct Tally {
+        let owner: Owner
+        var count = 0
+        /// Its part of the bytes of all dead letters is its part of the weights.
+        var weight = 0.0
+    }
+
+    /// Consecutive dead letters of one queue, in ascending order, with its index in ``tallies``.
+    private var runs: [(first: UInt64, tally: Int)] = []
+    private var indexes: [Owner: Int] = [:]
+    /// As of the last ``recount(_:)``, with the dead letters that were added since.
+    private(set) var tallies: [Tally] = []
     /// Dead letters from this number on are not indexed yet.
-    var end: UInt64 = 0
+    private(set) var end: UInt64 = 0
+
+    var count: Int { tallies.reduce(0) { $0 + $1.count } }
 
     mutating func add(_ letter: DeadLetter, at position: UInt64) {
         assert(position >= end, "Dead letters are indexed once, in ascending order.")
         let owner = Owner(key: letter.key, sink: letter.sink)
-        if runs.last?.owner != owner { runs.append((position, owner)) }
+        let index = indexes[owner] ?? tallies.count
+        if index == tallies.count {
+            indexes[owner] = index
+            tallies.append(Tally(owner: owner))
+        }
+        if runs.last?.tally != index { runs.append((position, index)) }
+        tallies[index].count += 1
+        tallies[index].weight += Double(letter.frame.count + letter.response.utf8.count)
         end = position + 1
     }
 
     /// Counts the dead letters that still exist, and forgets the runs that have none.
     /// - Parameter forEachNumber: visits their numbers in ascending order, until the visitor returns false.
-    mutating func count(_ forEachNumber: ((UInt64) -> Bool) -> Void) -> [Owner: Int] {
-        var sizes = [Int](repeating: 0, count: runs.count)
+    mutating func recount(_ forEachNumber: ((UInt64) -> Bool) -> Void) {
+        var counts = [Int](repeating: 0, count: tallies.count)
+        var remaining: [(first: UInt64, tally: Int)] = []
         var next = 0
         forEachNumber { [runs, end] number in
             guard number < end else { return false }
             while next < runs.count, runs[next].first <= number { next += 1 }
-            if next > 0 { sizes[next - 1] += 1 }
+            guard next > 0 else { return true }
+            counts[runs[next - 1].tally] += 1
+            if remaining.last?.tally != runs[next - 1].tally { remaining.append(runs[next - 1]) }
             return true
         }
-        let counted = zip(runs, sizes).filter { $1 > 0 }
-        runs = counted.map(\.0)
-        return Dictionary(counted.map { ($0.owner, $1) }, uniquingKeysWith: +)
+        runs = remaining
+        for (index, count) in counts.enumerated() {
+            tallies[index].weight *= Double(count) / Double(max(1, tallies[index].count))
+            tallies[index].count = count
+        }
     }
 }

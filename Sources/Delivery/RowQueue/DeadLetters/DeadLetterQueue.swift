@@ -2,8 +2,8 @@ import Buffers
 import Storage
 import Synchronization
 
-/// The node's dead letters, and on the leader those of replicated rows. Each log's queue of them is oldest first, and bounded
-/// by age and bytes. Each rule's dead letters have a bound in bytes of their own, and the rows of removed actions have none.
+/// The node's dead letters, and on the leader those of replicated rows. Each log's queue of them is oldest first. They count
+/// against the share of their action or rule, and are deleted only by limits that the user has set.
 /// Any thread except a shard's. [ADR-0037]
 package final class DeadLetterQueue: Sendable {
     /// Dead letters that were lost since the node started.
@@ -17,7 +17,7 @@ package final class DeadLetterQueue: Sendable {
     }
 
     private struct State {
-        var limits: (maxAge: Int64, maxBytes: Int) = (7 * 86_400, 1 << 30)
+        var limits: (maxAge: Int64, maxBytes: Int) = (.max, .max)
         var observer: @Sendable (Losses?) -> Void = { _ in }
         var losses = Losses()
         /// Monotonic milliseconds of the last loss, while it is being reported.
@@ -35,6 +35,8 @@ package final class DeadLetterQueue: Sendable {
     private let state = Mutex(State())
     /// By the id of the log's queue.
     private let indexes = Mutex<[[UInt64]: DeadLetterIndex]>([:])
+    /// For the budget, by whether they are those of the shared log.
+    private let lastTallies = Mutex<[Bool: [DeadLetterIndex.Tally]]>([:])
     /// The shared log still shows dead letters whose removal has been submitted.
     private let isTrimming = Atomic(false)
 
@@ -45,10 +47,12 @@ package final class DeadLetterQueue: Sendable {
         rules = RuleLetterStore(logs)
     }
 
-    /// - Parameter observer: gets the totals when they rise, and nil once they have stopped rising.
-    package func limit(maxAge: Duration, maxBytes: Int, observer: @escaping @Sendable (Losses?) -> Void) {
+    /// - Parameters:
+    ///   - maxAge: nil for no limit, like `maxBytes`.
+    ///   - observer: gets the totals when they rise, and nil once they have stopped rising.
+    package func limit(maxAge: Duration?, maxBytes: Int?, observer: @escaping @Sendable (Losses?) -> Void) {
         state.withLock { state in
-            state.limits = (maxAge.components.seconds, maxBytes)
+            state.limits = (maxAge?.components.seconds ?? .max, maxBytes ?? .max)
             state.observer = observer
         }
     }
@@ -82,7 +86,12 @@ package final class DeadLetterQueue: Sendable {
         for source in sources {
             if includesRemoved { sum.merge(source.contents.parkedRows(in: source.log), uniquingKeysWith: +) }
             for queue in source.ruleQueues { sum[queue.sink, default: 0] += queue.count }
-            for (owner, count) in try counts(in: source, until: deadline) {
+            defer { countDamaged(in: source) }
+            let tallies = try indexes.withLock { indexes throws(SinkFailure) in
+                try self.tallies(in: source, &indexes, until: deadline, isExact: true)
+            }
+            for tally in tallies {
+                let (owner, count) = (tally.owner, tally.count)
                 let entry = source.entry(key: owner.key, sink: owner.sink)
                 guard includesRemoved || entry.map({ $0.removedAt == nil }) == true else { continue }
                 sum[entry.map(source.contents.catalog.shownID) ?? owner.sink, default: 0] += count
@@ -91,29 +100,61 @@ package final class DeadLetterQueue: Sendable {
         return sum
     }
 
-    private func counts(in source: DeadLetterSource, until deadline: Int64) throws(SinkFailure) -> [DeadLetterIndex
-        .Owner: Int]
-    {
-        guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return [:] }
-        defer { countDamaged(in: source) }
-        return try indexes.withLock { indexes throws(SinkFailure) in
-            let name = [source.log.isShared ? logs.shared.clusterID | 1 : 0, id]
-            var index = indexes.removeValue(forKey: name) ?? DeadLetterIndex()
-            defer { indexes[name] = index }
-            let hasNew = source.log.withQueue(named: ReservedQueue.deadLetters) {
-                $0.firstPosition(of: $1, from: index.end)
-            }
-            if case .some(.some) = hasNew {
-                _ = try source.forEachStored(from: index.end) { page in
-                    for letter in page { index.add(letter, at: letter.place.position) }
-                    return logs.runtime.now < deadline
-                }
-            }
-            let counts = source.log.withQueue(named: ReservedQueue.deadLetters) { store, queue in
-                index.count { visit in store.forEachNote(in: queue) { position, _ in visit(position) } }
-            }
-            return counts ?? [:]
+    /// The sizes in one log for the budget, by ``DeadLetter/sink``. Those of actions are estimates, and are missing while
+    /// they are small beside the free room. On the queues' thread.
+    func sizes(isShared: Bool, free: Room) -> [String: Room] {
+        guard let source = contents(isShared).map({ DeadLetterSource(logs.log(isShared: isShared), $0) }) else {
+            return [:]
         }
+        var sizes = Dictionary(source.ruleQueues.map { ($0.sink, Room(bytes: $0.bytes, entries: $0.count)) }) { $1 }
+        let stored = source.log.withQueue(named: ReservedQueue.deadLetters) { $0.size(of: $1) } ?? (0, 0)
+        let total = Room(bytes: stored.1, entries: stored.0)
+        guard free.scaled(by: 1 / 64).isFilled(by: total) else { return sizes }
+        let deadline = logs.runtime.now + 10
+        // The last tallies apply while a command has the index, or a read fails, which the store reports.
+        let fresh = indexes.withLockIfAvailable { try? self.tallies(in: source, &$0, until: deadline, isExact: false) }
+        let tallies = lastTallies.withLock { last in
+            if case let fresh?? = fresh { last[isShared] = fresh }
+            return last[isShared] ?? []
+        }
+        let (count, weight) = tallies.reduce((0, 0.0)) { ($0.0 + $1.count, $0.1 + $1.weight) }
+        for tally in tallies {
+            guard let entry = source.entry(key: tally.owner.key, sink: tally.owner.sink), entry.removedAt == nil else {
+                continue
+            }
+            let size = Room(
+                bytes: total.scaled(by: tally.weight / weight).bytes, entries: total.entries * tally.count / count)
+            sizes[entry.action.id] = (sizes[entry.action.id] ?? .zero) + size
+        }
+        return sizes
+    }
+
+    /// Reads new dead letters until the deadline.
+    /// - Parameter isExact: false to ignore a few removals, since finding their queues visits all dead letters.
+    private func tallies(
+        in source: DeadLetterSource, _ indexes: inout [[UInt64]: DeadLetterIndex], until deadline: Int64, isExact: Bool
+    ) throws(SinkFailure) -> [DeadLetterIndex.Tally] {
+        guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return [] }
+        let name = [source.log.isShared ? logs.shared.clusterID | 1 : 0, id]
+        var index = indexes.removeValue(forKey: name) ?? DeadLetterIndex()
+        defer { indexes[name] = index }
+        let hasNew = source.log.withQueue(named: ReservedQueue.deadLetters) {
+            $0.firstPosition(of: $1, from: index.end)
+        }
+        if case .some(.some) = hasNew {
+            _ = try source.forEachStored(from: index.end) { page in
+                for letter in page { index.add(letter, at: letter.place.position) }
+                return logs.runtime.now < deadline
+            }
+        }
+        let isOpen: Void? = source.log.withQueue(named: ReservedQueue.deadLetters) { store, queue in
+            let stored = store.size(of: queue).messages
+            let unread = (store.ends(of: [id])[id] ?? 0).subtractingReportingOverflow(index.end).partialValue
+            let removed = index.count + Int(truncatingIfNeeded: unread) - stored
+            guard abs(removed) > (isExact ? 0 : stored / 16) else { return }
+            index.recount { visit in store.forEachNote(in: queue) { position, _ in visit(position) } }
+        }
+        return isOpen == nil ? [] : index.tallies.filter { $0.count > 0 }
     }
 
     /// The removed actions that this node knows of.

@@ -5,7 +5,7 @@ import Synchronization
 /// ``DeadLetterQueue`` reads and trims these queues. Any thread. [ADR-0043]
 package final class RuleLetterStore: Sendable {
     let logs: RowLogs
-    private let limit = Atomic(8 << 20)
+    private let limit = Atomic(Int.max)
     private let overLimit = Atomic(0)
     private let unstored = Atomic(0)
     /// Set when the limits should be applied before the next regular check.
@@ -13,11 +13,13 @@ package final class RuleLetterStore: Sendable {
 
     init(_ logs: RowLogs) { self.logs = logs }
 
-    /// For one rule in one log; 0 if rules keep no dead letters.
+    /// For one rule in one log; 0 if rules keep no dead letters, and `.max` if only their share limits them.
     package var maxBytes: Int {
         get { limit.load(ordering: .relaxed) }
         set { limit.store(newValue, ordering: .relaxed) }
     }
+
+    package var fullQueues: FullQueues { logs.fullQueues }
 
     package func countUnstored(_ count: Int) {
         unstored.add(count, ordering: .relaxed)
@@ -40,7 +42,7 @@ package final class RuleLetterStore: Sendable {
     }
 }
 
-/// Limits what one rule writes: its bound at once, and as much again in each minute. So a rule that fails on every message
+/// Limits what one rule writes under `max_bytes_per_rule`: its bound at once, and as much again in each minute. So a rule that fails on every message
 /// costs little, and rare failures are still kept while its queue is full. Any thread.
 package final class RuleLetterBudget: Sendable {
     package enum Admission {
@@ -63,13 +65,23 @@ package final class RuleLetterBudget: Sendable {
     package init(_ store: RuleLetterStore) { self.store = store }
 
     /// A message that is larger than the bound is admitted too, unless the budget is used up.
-    /// - Parameter isAcknowledged: false for QoS 0. Such messages get a quarter of the bound in all.
-    package func admit(bytes: Int, isAcknowledged: Bool = true) -> Admission {
+    /// - Parameter isAcknowledged: false for QoS 0. Such messages get a quarter of the bound in all, and nothing beyond
+    ///   the rule's share.
+    package func admit(bytes: Int, of ruleID: String, isAcknowledged: Bool = true) -> Admission {
         let limit = Int64(store.maxBytes)
         guard limit > 0, store.logs.local.isOpen else { return .disabled }
+        guard isAcknowledged || !store.fullQueues.contains(rule: ruleID),
+            limit == .max || take(Int64(bytes + Self.overhead), of: limit, isAcknowledged: isAcknowledged)
+        else {
+            store.countOverLimit()
+            return .overLimit
+        }
+        return .accepted
+    }
+
+    private func take(_ size: Int64, of limit: Int64, isAcknowledged: Bool) -> Bool {
         let now = store.logs.runtime.now
-        let size = Int64(bytes + Self.overhead)
-        let isAccepted = used.withLock { used in
+        return used.withLock { used in
             if case let refill = min(now - used.at, Self.refillTime) * limit / Self.refillTime, refill > 0 {
                 (used.bytes, used.at) = (max(0, used.bytes - refill), now)
             }
@@ -81,11 +93,6 @@ package final class RuleLetterBudget: Sendable {
             used.bytes += min(size, limit / 2)
             return true
         }
-        guard isAccepted else {
-            store.countOverLimit()
-            return .overLimit
-        }
-        return .accepted
     }
 }
 

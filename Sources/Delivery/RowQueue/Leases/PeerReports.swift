@@ -37,6 +37,7 @@ struct QueueReport: Equatable {
     var endsQuorum = false
     /// Which rules or actions it cannot run, and why; empty if it runs all.
     var incompleteRules = ""
+    var budget = BudgetReport()
 
     func append(to buffer: OutputBuffer) {
         for flag in [isReady, isLeading, isDraining] { buffer.append(flag: flag) }
@@ -59,9 +60,9 @@ struct QueueReport: Equatable {
             }
         }
         buffer.append(flag: isCatchingUp)
-        guard endsQuorum || !incompleteRules.isEmpty else { return }
         buffer.append(counted: incompleteRules)
         buffer.append(flag: endsQuorum)
+        budget.append(to: buffer)
     }
 }
 
@@ -77,6 +78,7 @@ extension QueueReport {
         isCatchingUp = input.flag()
         if !input.isAtEnd { incompleteRules = input.text() }
         if !input.isAtEnd { endsQuorum = input.flag() }
+        if !input.isAtEnd { budget = BudgetReport(&input) }
     }
 
     private static func queue(_ input: inout StoredReader) -> Queue {

@@ -54,7 +54,7 @@ package struct QueueHealth: Sendable, Equatable {
     package var memoryRows = 0
     /// In whole seconds.
     package var oldestAge: Int?
-    /// `on_full: block` asks publishers to wait.
+    /// `on_full` refuses publishers, or asks them to wait.
     package var isFull = false
     /// Its requests get no response.
     package var isUnreachable = false

@@ -50,6 +50,7 @@ package final class SharedRowLog: RowLog {
         /// By id. Those that have been dropped since the store was opened may be among them.
         var stateQueues: [UInt64: StateQueue] = [:]
         var named: [[UInt8]: UInt64] = [:]
+        var sessionLimit = Room.unlimited
         /// By queue id and position, the openings in which the entry was damaged.
         var damage: [[UInt64]: Set<Int>] = [:]
     }
@@ -80,6 +81,15 @@ package final class SharedRowLog: RowLog {
     }
     /// Whether this node answers for the dead letters of replicated rows.
     package var isLeading: Bool { state.withLock { $0.events.isLeading } }
+
+    /// What the leader is to put into the log: ``QueueBudget/sessionRoom``, or unlimited while no session is near it.
+    package internal(set) var sessionLimit: Room {
+        get { state.withLock { $0.sessionLimit } }
+        set { state.withLock { $0.sessionLimit = newValue } }
+    }
+
+    /// The store's queues that are not those of sessions. Some may have been dropped.
+    var rowQueueIDs: [UInt64] { state.withLock { Array($0.named.values) + $0.stateQueues.keys } }
 
     package func queueID(named name: [UInt8]) -> UInt64? { state.withLock { $0.named[name] } }
 

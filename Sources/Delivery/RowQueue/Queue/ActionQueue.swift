@@ -66,6 +66,7 @@ package final class ActionQueue: Sendable {
         var binding: Binding
         var reader: (any QueueReader)?
         var view = QueueView()
+        var share = QueueShare()
         /// A ``RowPlace`` has an index, from 1 on.
         var streams: [RowStream] = []
         var indexes: [[UInt64]: Int] = [:]
@@ -184,6 +185,13 @@ package final class ActionQueue: Sendable {
         get { state.withLock { $0.view } }
         set { state.withLock { $0.view = newValue } }
     }
+
+    package internal(set) var share: QueueShare {
+        get { state.withLock { $0.share } }
+        set { state.withLock { $0.share = newValue } }
+    }
+
+    package var fullQueues: FullQueues { logs.fullQueues }
 
     package var senders: Senders {
         get { Senders(rawValue: rawSenders.load(ordering: .acquiring)) ?? .all }

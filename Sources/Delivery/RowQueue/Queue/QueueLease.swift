@@ -6,7 +6,10 @@ package protocol QueueReader: AnyObject, Sendable {
     var sinkID: String { get }
     /// False while its action is disabled or cannot run, and once it is removed and has stopped sending.
     var isSending: Bool { get }
+    /// `buffer.max_bytes`.
     var maxBytes: Int { get }
+    /// Whether the queue is full, and its `on_full` is `refuse`.
+    var refusesMessages: Bool { get }
     var senderPolicy: SenderPolicy { get }
     var health: QueueHealth { get }
 
@@ -16,6 +19,8 @@ package protocol QueueReader: AnyObject, Sendable {
     /// Scans and reads a bounded share. It is also called for a lease that is revoked and not yet released.
     /// - Returns: milliseconds after which to be called again; nil to wait for a request or for new rows.
     func pump() -> Int64?
+    /// The budget was measured again.
+    func follow(_ share: QueueShare)
     /// Its lease was revoked, or its queue was paused or resumed.
     func wake()
 }

@@ -1,9 +1,9 @@
-/// How full the replicated rows make an action's buffer, for `on_full: block`. Pure. [ADR-0037]
+/// How full the replicated rows make an action's buffer, for `on_full: refuse` and `block`. Pure. [ADR-0037]
 package struct SharedFill: Equatable {
     /// Publishers on other nodes learn of a full buffer late, and add about this much at most.
     private static let slackBytes = 64 << 20
 
-    /// Publishers are to wait.
+    /// Publishers are to be refused, or to wait.
     package private(set) var isFull = false
     /// Rows on which no acknowledgement depends are to be dropped.
     package private(set) var isOverfull = false

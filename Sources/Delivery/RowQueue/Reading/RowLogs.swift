@@ -5,6 +5,7 @@ import Synchronization
 final class RowLogs: Sendable {
     let signal = WorkSignal()
     let streams = LocalStreams()
+    let fullQueues = FullQueues()
     let shared: SharedRowLog
     let runtime: any Runtime
     let timeouts: QueueTimeouts

@@ -32,6 +32,7 @@ final class QueueCoordinator {
     private let logs: RowLogs
     private let registry: QueueRegistry
     private let announcer: Announcer
+    private let budget: QueueBudget
     private let startedAt: Int64
     private var supervisors: [QueueSupervisor] = []
     private var indexes: (byQueue: [ObjectIdentifier: Int], bySharedKey: [UInt64: Int]) = ([:], [:])
@@ -41,14 +42,16 @@ final class QueueCoordinator {
     private var leading: (keeper: SharedLogKeeper, leases: LeaseManager)?
     private var nextPass: Int64 = 0
     private var nextSweep: Int64
+    private var nextMeasurement: Int64 = 0
     private var unreplicatedSince: Int64?
     private var unannouncedSince: Int64?
 
-    init(name: String, logs: RowLogs, registry: QueueRegistry, announcer: Announcer) {
+    init(name: String, logs: RowLogs, registry: QueueRegistry, announcer: Announcer, budget: QueueBudget) {
         self.name = name
         self.logs = logs
         self.registry = registry
         self.announcer = announcer
+        self.budget = budget
         shared = SharedQueues(logs.shared, run: logs.runtime.random())
         peers = PeerReports(name: name, timeout: logs.timeouts.sender)
         startedAt = logs.runtime.now
@@ -73,6 +76,10 @@ final class QueueCoordinator {
             summary = pass(isDraining: isDraining(), isStopping: isStopping, endsQuorum: endsQuorum, now: now)
             grown = []
         }
+        if now >= nextMeasurement {
+            nextMeasurement = now + QueueBudget.interval
+            budget.update(registry.queues, peers: peers.reports.values.map(\.budget))
+        }
         for index in work.queues.compactMap({ indexes.byQueue[$0] }) + grown.compactMap({ indexes.bySharedKey[$0] }) {
             due[index] = now
         }
@@ -80,7 +87,7 @@ final class QueueCoordinator {
             due[index] = supervisors[index].pump(shared).map { now + $0 }
         }
         let retry = shared.isBehind ? now + (shared.isReadable || shared.result == nil ? 1 : 100) : .max
-        return (summary, min(nextPass, retry, due.values.min() ?? .max) - now)
+        return (summary, min(nextPass, nextMeasurement, retry, due.values.min() ?? .max) - now)
     }
 
     private func pass(isDraining: Bool, isStopping: Bool, endsQuorum: Bool, now: Int64) -> Summary {
@@ -104,15 +111,12 @@ final class QueueCoordinator {
         ) { $1 }
         due = Dictionary(uniqueKeysWithValues: supervisors.indices.map { ($0, now) })
         lead(reports, now: now)
-        let incomplete = reports.mapValues(\.incompleteRules).filter { !$0.value.isEmpty }
-        for (node, cause) in incomplete where node != name {
-            summary.alarms.insert(Alarms.rules.incompleteOnPeer((node: node, cause: cause)))
+        for (node, report) in reports where node != name && !report.incompleteRules.isEmpty {
+            summary.alarms.insert(Alarms.rules.incompleteOnPeer((node: node, cause: report.incompleteRules)))
         }
-        let hasNews =
-            conditions.contains(.hasPeers)
-            && (!registry.isEmpty || !shared.catalog.entries.isEmpty || !incomplete.isEmpty)
-        if hasNews,
-            let own = reports[name], let message = peers.message(for: own, cluster: logs.shared.clusterID, now: now)
+        let hasPeers = conditions.contains(.hasPeers)
+        if hasPeers, let own = reports[name],
+            let message = peers.message(for: own, cluster: logs.shared.clusterID, now: now)
         {
             logs.shared.broadcast(report: message)
         }
@@ -136,7 +140,7 @@ final class QueueCoordinator {
         // No event reports the removal of replicated rows, and only a pass counts them.
         let hasSharedRows = supervisors.contains { $0.queue.view.sharedRows ?? 0 > 0 }
         let isTicking =
-            hasNews || hasSharedRows || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
+            hasPeers || hasSharedRows || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
             || unannouncedSince != nil || supervisors.contains(where: \.isWaiting)
         nextPass = isTicking ? now + Self.tickInterval : nextSweep
         return summary
@@ -194,6 +198,7 @@ final class QueueCoordinator {
     private func report(isDraining: Bool) -> QueueReport {
         var report = QueueReport(isLeading: shared.isLeading, isDraining: isDraining)
         report.incompleteRules = announcer.incompleteRules
+        report.budget = budget.report
         report.ownRemoved = registry.contents.parkedRows(in: logs.local)
         guard logs.shared.conditions.contains(.hasPeers) || shared.hasData else { return report }
         report.isCatchingUp = logs.shared.conditions.contains(.catchingUp)

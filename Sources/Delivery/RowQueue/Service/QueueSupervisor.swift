@@ -148,7 +148,10 @@ final class QueueSupervisor {
             // New rows go to the node's own buffer.
             fill = SharedFill()
         }
-        queue.set(.fullElsewhere, fill.isFull || view.remote?.isFull == true)
+        if case let isFull = fill.isFull || view.remote?.isFull == true, isFull != queue.isFullElsewhere {
+            queue.set(.fullElsewhere, isFull)
+            queue.fullQueues.noteChange()
+        }
         queue.set(.overfull, fill.isOverfull)
     }
 

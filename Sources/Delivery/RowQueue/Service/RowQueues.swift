@@ -23,6 +23,7 @@ package final class RowQueues: @unchecked Sendable {
     private static let catalogTimeout: Int64 = 5000
 
     package let deadLetters: DeadLetterQueue
+    package let budget: QueueBudget
     private let logs: RowLogs
     private let registry: QueueRegistry
     private let announcer: Announcer
@@ -36,16 +37,19 @@ package final class RowQueues: @unchecked Sendable {
         let value = Mutex<LogContents?>(nil)
     }
 
-    package init(node: String, timeouts: QueueTimeouts = .standard, runtime: any Runtime) {
+    package init(
+        node: String, timeouts: QueueTimeouts = .standard, limits: BudgetLimits = BudgetLimits(), runtime: any Runtime
+    ) {
         let logs = RowLogs(runtime: runtime, timeouts: timeouts)
         let registry = QueueRegistry(logs)
         self.logs = logs
         self.registry = registry
         announcer = Announcer(logs)
-        coordinator = QueueCoordinator(name: node, logs: logs, registry: registry, announcer: announcer)
         deadLetters = DeadLetterQueue(logs) { [sharedContents] isShared in
             isShared ? sharedContents.value.withLock { $0 } : registry.contents
         }
+        budget = QueueBudget(limits, logs, deadLetters)
+        coordinator = QueueCoordinator(name: node, logs: logs, registry: registry, announcer: announcer, budget: budget)
     }
 
     package var runtime: any Runtime { logs.runtime }

@@ -1,0 +1,42 @@
+import Storage
+
+/// How much of a node's disk and memory the queues may take together. Pure. [ADR-0079]
+package struct BudgetLimits: Sendable {
+    /// What a stored row or message takes in memory at most, on average over a long queue.
+    private static let memoryPerEntry = 24
+    /// What one more subscriber of a message takes in its record and in two snapshots.
+    private static let diskPerEntry = 68
+
+    private let diskBytes: Int?
+    private let memoryBytes: Int
+
+    /// - Parameter diskBytes: nil for four fifths of the space that the disk has for queues.
+    package init(diskBytes: Int? = nil, memoryBytes: Int = 1 << 60) {
+        (self.diskBytes, self.memoryBytes) = (diskBytes, memoryBytes)
+    }
+
+    /// What is still free. A little always is, so that a short queue can grow until the disk is really full.
+    /// - Parameters:
+    ///   - used: by the node's stores together.
+    ///   - freeBytes: of their disk.
+    func room(used: StoreUsage, freeBytes: Int) -> Room {
+        // The last fifth is for snapshots, compaction and the Raft logs.
+        let available = (freeBytes + used.queueBytes + used.deadBytes) / 5 * 4
+        var bytes = min(max(available - used.queueBytes, freeBytes / 16), freeBytes / 5 * 4)
+        if let diskBytes { bytes = min(bytes, max(diskBytes - used.queueBytes, diskBytes / 64)) }
+        let entries = memoryBytes / Self.memoryPerEntry
+        return Room(bytes: bytes, entries: max(entries - used.entries, entries / 64))
+    }
+
+    /// What one session's queue is compared with. However many sessions have a backlog, they leave a fifth of their
+    /// budget to the actions.
+    /// - Parameters:
+    ///   - used: by all sessions together.
+    ///   - queues: the number of sessions that have messages.
+    static func sessionRoom(in free: Room, used: Room, queues: Int) -> Room {
+        guard free != .unlimited else { return free }
+        func room(_ free: Int, _ used: Int) -> Int { max(free - used / 4, free / max(2, queues)) }
+        let bytes = room(free.bytes, used.bytes)
+        return Room(bytes: bytes, entries: min(room(free.entries, used.entries), bytes / diskPerEntry))
+    }
+}
