@@ -146,15 +146,15 @@ export default {
   "max_age: A subscription begins no further back.": ["最长回溯时长", "订阅最多从这么久之前开始。"],
   "max_age: Files whose last row is older are deleted.": ["保留时长", "最后一条记录早于此时长的文件会被删除。"],
   "max_age: Files whose last write is older are deleted.": ["保留时长", "最后一次写入早于此时长的文件会被删除。"],
-  "max_age: Older rows expire; defaults to 24h, or infinity for a file sink.":
-    ["最长保留时间", "更早的记录会过期；默认为 24h，文件动作默认为 infinity。"],
+  "max_age: Older rows expire; by default none do, or after 1h with `reply`.":
+    ["最长保留时间", "更早的记录会过期；默认不过期，设置了 `reply` 时为 1h。"],
   "max_attempts: Maximum attempts; buffer.max_age still applies.":
     ["最多尝试次数", "尝试次数的上限；buffer.max_age 仍然有效。"],
   "max_batch_bytes: Maximum size of one partition's batch, and so of one record.":
     ["批次大小上限", "单个分区一批消息的大小上限，也是单条消息的上限。"],
   "max_buffer_bytes: Alias of buffer.max_bytes.": ["缓冲区大小上限", "buffer.max_bytes 的别名。"],
-  "max_bytes: Defaults to 1GB on disk, or 256MB in memory; more with a large mqtt.max_packet_size.":
-    ["大小上限", "磁盘上默认为 1GB，内存中默认为 256MB；mqtt.max_packet_size 较大时会相应增大。"],
+  "max_bytes: By default, only its share of the budget limits a queue on disk, and 256MB one in memory.":
+    ["大小上限", "默认情况下，磁盘上的队列只受其预算份额限制，内存中的队列为 256MB。"],
   "max_bytes: Maximum batch size.": ["每批大小上限", "一批的大小上限。"],
   "max_bytes: Maximum size of a node's own files.": ["总大小上限", "每个节点自身文件的总大小上限。"],
   "max_bytes: Of the response's body and of the reply's payload.":
@@ -209,7 +209,8 @@ export default {
     ["仅在变化时", "任一字段与同一键上一条通过的记录不同时，记录才通过。"],
   "on_error: What happens to an event for which the SQL raises an error.":
     ["出错时", "SQL 执行出错时如何处理该事件。"],
-  "on_full: `block` slows publishers down.": ["写满时", "`block` 会对发布者施加背压。"],
+  "on_full: `refuse` rejects QoS 1 and 2 messages, and `block` slows publishers down.":
+    ["写满时", "`refuse` 会拒绝 QoS 1 和 2 消息，`block` 会对发布者施加背压。"],
   "on_missing: In version 1: whether a comparison with a value that the message lacks keeps its last result, or is false.":
     ["值缺失时", "版本 1：消息缺少所比较的值时，比较是沿用上次的结果，还是视为不成立。"],
   "on_network_error: Retries refused, reset and timed-out connections.":

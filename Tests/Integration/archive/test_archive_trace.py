@@ -174,7 +174,7 @@ def test_a_row_that_a_full_buffer_drops_says_so(sluice, client, policy):
 
 def test_rows_that_are_dropped_from_the_disk_unread_say_so(sluice, client):
     def written(max_bytes):
-        hook = {"url": "http://127.0.0.1:9/", "buffer": {"max_bytes": max_bytes}}
+        hook = {"url": "http://127.0.0.1:9/", "buffer": {"max_bytes": max_bytes, "on_full": "drop_oldest"}}
         return {**rule({"webhook": hook}), "sql": 'SELECT payload FROM "t/#"'}
 
     broker = sluice(rules=rules(r=written("64MB")))

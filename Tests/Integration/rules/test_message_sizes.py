@@ -176,7 +176,7 @@ def test_the_start_names_each_limit_that_is_too_low(sluice, client):
             "r": {
                 "sql": 'SELECT * FROM "in"',
                 "actions": [
-                    {"file": {"path": "small.jsonl", "buffer": {"max_bytes": "100MB"}}},
+                    {"file": {"path": "small.jsonl", "buffer": {"max_bytes": "100MB", "on_full": "drop_oldest"}}},
                     {"file": {"path": "default.jsonl"}},
                 ],
             }

@@ -51,7 +51,7 @@ def rules() -> str:
     for name, (sql, actions, *options) in WAYS.items():
         made[name] = {"sql": sql, "actions": actions} | (options[0] if options else {})
     files = {"out": {"path": "out.jsonl"}, "large": {"path": "large.txt", "format": "raw", "template": LARGE}}
-    nowhere = {"connector": "nowhere", "buffer": {"mode": "memory", "max_bytes": "256KB"}}
+    nowhere = {"connector": "nowhere", "buffer": {"mode": "memory", "max_bytes": "256KB", "on_full": "drop_oldest"}}
     return json.dumps({
         "version": 1, "connectors": {"http": {"nowhere": {"url": "http://127.0.0.1:9"}}},
         "actions": {"file": files, "http": {"nowhere": nowhere}}, "rules": made})

@@ -15,7 +15,7 @@ def alarm(broker, name):
 @pytest.mark.parametrize(
     "buffer, reason, line", [
         (
-            "max_bytes: 64KB", "because the buffer is full",
+            "max_bytes: 64KB, on_full: drop_oldest", "because the buffer is full",
             "The action's buffer is full; rows were dropped and are lost.",
         ),
         ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Rows are older than the buffer's max_age"),
