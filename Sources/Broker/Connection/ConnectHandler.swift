@@ -102,7 +102,9 @@ final class ConnectHandler {
 
     /// [MQTT-3.12.4-1] [MQTT3-3.12.4-1]
     func handlePing(from connection: Connection) {
-        connection.writer.write(.pingresp) { PingEncoder.appendResponse(to: $0) }
+        if connection.readAhead?.takeAnswer() != true {
+            connection.writer.write(.pingresp) { PingEncoder.appendResponse(to: $0) }
+        }
         guard events.wantsPing, let session = connection.session, let packet = connection.terms.connect else { return }
         events.clientPing(connection, packet: packet, session: session)
     }

@@ -28,6 +28,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     /// Owned by ``session``. [ADR-0016]
     private(set) var unretainedSession: Unmanaged<Session>?
 
+    /// Nil unless a full sink has paused the client recently.
+    private(set) var readAhead: ReadAhead?
+
     var terms = ConnectTerms()
     var authentication = AuthenticationState()
     var authorization = AuthorizationState()
@@ -115,13 +118,18 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     func receive(_ bytes: Bytes) {
         context.assertConfined()
         guard !state.hasEnded else { return }
+        if let readAhead, readAhead.isBuffering { readAhead.append(bytes) } else { parse(bytes) }
+        if writer.backlog > maxBacklog { pauseForBacklog() }
+    }
+
+    @inline(__always)
+    private func parse(_ bytes: Bytes) {
         context.counters.bytesReceived.add(bytes.count)
         if let limiter {
             limiter.uncounted += bytes.count
             applyByteRate()
         }
         reader.receive(bytes, for: self)
-        if writer.backlog > maxBacklog { pauseForBacklog() }
     }
 
     /// Charges the received bytes to the rate limit, once the client is connected.
@@ -170,6 +178,11 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         guard state.readsPackets, pauseReasons.isEmpty else { return }
         reader.parsePending(for: self)
         guard !isKeptWaiting else { return }
+        if let part = readAhead?.take(maxBytes: PacketReader.readSize) {
+            part.withUnsafeBytes(parse)
+            return writer.backlog > maxBacklog ? pauseForBacklog() : resumeInNextTick()
+        }
+        if let reason = readAhead?.endReason { return peerEnded(reason) }
         guard reader.remainder == nil else {
             return reader.receiveRemainder(for: self) ? resumeInNextTick() : abortAbandoned()
         }
@@ -177,6 +190,25 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     }
 
     func resumeInNextTick() { handlers.scheduler.resume { self.resumeIfPossible() } }
+
+    var isPausedBySink: Bool { pauseReasons.containsAny(of: [.fullSink, .overfullSink]) }
+
+    /// Has the client's PINGREQs answered if a sink's pause lasts.
+    func scheduleReadAhead() {
+        guard state == .connected, reader.remainder == nil, readAhead?.checkAt ?? .max > context.now + ReadAhead.delay
+        else { return }
+        readAhead =
+            readAhead
+            ?? ReadAhead(transport, reader, writer, keepAliveTimeout: terms.keepAliveTimeout, context: context)
+        readAhead?.checkAt = context.now + ReadAhead.delay
+        scheduleDeadline()
+    }
+
+    private func checkReadAhead() {
+        guard let readAhead, context.now >= readAhead.checkAt else { return }
+        readAhead.check(isPaused: isPausedBySink && !pauseReasons.contains(.backlog))
+        if readAhead.isSpent, !isPausedBySink { self.readAhead = nil }
+    }
 
     /// Whether the broker, and not the client, is the reason that nothing is read.
     var isKeptWaiting: Bool { !state.readsPackets || !pauseReasons.subtracting(.backlog).isEmpty }
@@ -239,9 +271,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
 
     func delaysTakeover(timeout: Int64) -> Bool {
         // A client that does not read its responses is not read either, so waiting would gain nothing.
-        guard !pauseReasons.contains(.backlog), reader.hasUnparsedPacket || transport.hasUnreadInput() else {
-            return false
-        }
+        guard !pauseReasons.contains(.backlog),
+            reader.hasUnparsedPacket || readAhead?.hasUnhandledInput == true || transport.hasUnreadInput()
+        else { return false }
         // A deadline that passed long ago belongs to a takeover that was abandoned.
         if context.now - timeout > takeoverDeadline { takeoverDeadline = context.now + timeout }
         return context.now < takeoverDeadline
@@ -274,6 +306,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
                 return
             }
             if isKeptWaiting { reader.markActivity() }
+            checkReadAhead()
             if context.now >= authentication.deadline {
                 close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
             } else if context.now >= nextDeadline {
@@ -285,7 +318,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         }
     }
 
-    func scheduleDeadline() { handlers.connections.setDeadline(nextDeadline, of: self) }
+    func scheduleDeadline() {
+        handlers.connections.setDeadline(min(nextDeadline, readAhead?.checkAt ?? .max), of: self)
+    }
 
     /// Monotonic milliseconds; `.max` for none. [MQTT-3.1.2-22] [MQTT3-3.1.2-24]
     private var nextDeadline: Int64 {
@@ -360,14 +395,15 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         guard state == .connected || state == .authenticating || state == .awaitingSession,
             !pauseReasons.contains(.backlog)
         else { return abort(reason, detail: detail) }
-        guard reader.remainder == nil else { return }
+        guard reader.remainder == nil, readAhead?.postponeEnd(reason) != true else { return }
         let remainder = PacketReader.Remainder(reason: reason, detail: detail)
+        if let input = readAhead?.take(maxBytes: .max) { remainder.bytes.append(input) }
         transport.readRest(into: remainder.bytes)
         let unread = remainder.bytes.count + reader.pendingBytes
         guard unread > 0, handlers.connections.addAbandoned(self, bytes: unread + writer.backlog) else {
             return abort(reason, detail: detail)
         }
-        reader.remainder = remainder
+        (reader.remainder, readAhead) = (remainder, nil)
         // Its messages are queued in the session, and those of shared groups go to other members.
         writer.stopMessages()
         if let session { handlers.admission.markOffline(session) }
@@ -394,6 +430,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         transition(to: next)
         writer.close()
         reader.discardPending()
+        readAhead = nil
         handlers.connections.remove(self)
         if wasConnected, isAnonymous { listener.clientsWithoutLogin.wrappingSubtract(1, ordering: .relaxed) }
         if wasConnected { handlers.admission.leave(self, reason: reason, detail: detail) }

@@ -57,10 +57,14 @@ struct PauseReasons: OptionSet {
     static let broadcast = PauseReasons(rawValue: 1 << 7)
     /// The acknowledgement of its last message waits for queued broadcasts.
     static let queuedBroadcast = PauseReasons(rawValue: 1 << 8)
+    /// The current message is for a sink that is far beyond its bound.
+    static let overfullSink = PauseReasons(rawValue: 1 << 9)
 
     /// The current packet is parsed again when reading resumes.
     @inline(__always)
-    static var repeatsPacket: PauseReasons { PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue) }
+    static var repeatsPacket: PauseReasons {
+        PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue | overfullSink.rawValue)
+    }
 
     /// Bytes that have been received are not parsed either. For the other reasons, they still are.
     @inline(__always)

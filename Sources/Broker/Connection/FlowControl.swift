@@ -44,7 +44,7 @@ final class FlowControl {
         demand.isLarge = payloadBytes >= LargeMessageWindow.minPayload
         demand.nodes &= congestion.overfullNodes
         guard let obstacle = sink ?? admission.obstacle(to: demand) else { return true }
-        pause(connection, for: .noRoom, until: obstacle)
+        pause(connection, for: sink == nil ? .noRoom : .overfullSink, until: obstacle)
         return false
     }
 
@@ -106,6 +106,7 @@ final class FlowControl {
     private func pause(_ connection: Connection, for reason: PauseReasons, until obstacle: PublishAdmission.Obstacle) {
         guard !connection.pauseReasons.contains(reason) else { return }
         connection.pause(for: reason)
+        if connection.isPausedBySink { connection.scheduleReadAhead() }
         admission.wait(for: obstacle) {
             connection.clearPause(reason)
             connection.resumeIfPossible()

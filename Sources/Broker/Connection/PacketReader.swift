@@ -11,6 +11,9 @@ final class PacketReader {
         let bytes = OutputBuffer(capacity: 0)
     }
 
+    /// The most bytes that one socket read gives.
+    static let readSize = 64 * 1024
+
     /// A connection keeps the limit that it began with, which its client may have been told.
     let maxPacketSize: Int
     var remainder: Remainder?
@@ -31,6 +34,8 @@ final class PacketReader {
     }
 
     var pendingBytes: Int { pending?.count ?? 0 }
+    /// It begins with a packet, and is valid until the next call.
+    var pendingInput: Bytes { pending?.bytes ?? Bytes(start: nil, count: 0) }
 
     /// Whether a whole packet, or the remainder of a closed connection, waits to be parsed.
     var hasUnparsedPacket: Bool {
@@ -78,7 +83,7 @@ final class PacketReader {
     /// - Returns: false if nothing was left.
     func receiveRemainder(for connection: Connection) -> Bool {
         guard let unread = remainder?.bytes, !unread.isEmpty else { return false }
-        let part = Bytes(rebasing: unread.bytes.prefix(64 * 1024))
+        let part = Bytes(rebasing: unread.bytes.prefix(Self.readSize))
         connection.receive(part)
         unread.consume(part.count)
         return true

@@ -36,6 +36,8 @@ final class ShardContext {
     var hasSpareTime = false
     /// Set when a QoS 1 or 2 message is written for another node. Its publisher takes it, and waits for that round of batches.
     var forwardedRound: UInt64?
+    /// The bytes in all ``ReadAhead`` buffers.
+    var readAheadBytes = 0
 
     /// Monotonic milliseconds at the start of the tick.
     private(set) var now: Int64 = 0
