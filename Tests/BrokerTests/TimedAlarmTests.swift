@@ -1,4 +1,5 @@
 import Logging
+import Problems
 import TLS
 import Testing
 
@@ -45,6 +46,24 @@ import Testing
             alarms.update(now: day * Self.day)
             #expect(names == (day == 0 || day == 3 ? ["revocation_list_invalid/l"] : []))
         }
+    }
+
+    @Test func `expired sessions share one alarm, which outlasts a weekend and counts anew after its deactivation`() {
+        let alarm = ExpiredSessionAlarm(logger: logger)
+        alarm.add(clientID: "empty", messages: 0)
+        alarm.update(table, now: 0)
+        #expect(names == [])
+        for number in 1...1000 { alarm.add(clientID: "c\(number)", messages: number == 7 ? 5 : 1) }
+        for hours: Int64 in [0, 72] { alarm.update(table, now: hours * 3_600_000) }
+        let expected = ["clientid": .text("c7"), "sessions": .integer(1000), "dropped": Problem.Detail.integer(1004)]
+        #expect(table.activated.map(\.details) == [expected])
+
+        table.deactivate(Alarms.clients.sessionsExpired.id)
+        alarm.add(clientID: "later", messages: 2)
+        alarm.update(table, now: 73 * 3_600_000)
+        #expect(table.activated.first?.details["dropped"] == .integer(2))
+        alarm.update(table, now: (73 + 96) * 3_600_000)
+        #expect(names == [])
     }
 
     @Test func `thousands of dropping sessions raise few alarms, which count all and end after a quiet minute`() {

@@ -78,6 +78,11 @@ final class DropReporter {
         return session.hasWindow(on: writer) || !writer.hasRoom ? .slowReader : .inflightFull
     }
 
+    /// A session has expired with these messages, which are counted as dropped when they are deleted.
+    func sessionExpired(of clientID: String, messages: Int) {
+        alarms.expiries.add(clientID: clientID, messages: messages)
+    }
+
     /// In the timer's tick.
     func reportLosses() {
         if !losses.isEmpty { alarms.add(exchange(&losses, with: SessionLosses()), now: context.now) }

@@ -19,11 +19,15 @@ package final class SessionLossAlarms: Sendable {
     /// Milliseconds.
     private static let logInterval: Int64 = 60_000
 
+    let expiries: ExpiredSessionAlarm
     private let logger: Logger
     /// At most ``SessionLosses/maxNamed`` and ``othersAlarm``.
     private let streaks = Mutex<[AlarmID: Streak]>([:])
 
-    package init(logger: Logger) { self.logger = logger }
+    package init(logger: Logger) {
+        self.logger = logger
+        expiries = ExpiredSessionAlarm(logger: logger)
+    }
 
     /// - Parameter now: monotonic milliseconds.
     package func add(_ losses: SessionLosses, now: Int64) {
@@ -70,6 +74,7 @@ package final class SessionLossAlarms: Sendable {
         for (id, loss) in changed { raise(id, loss, in: alarms) }
         for (id, loss) in unlogged { log(loss, ofOthers: id == Self.othersAlarm) }
         for id in ended { alarms.deactivate(id) }
+        expiries.update(alarms, now: now)
     }
 
     private func raise(_ id: AlarmID, _ loss: SessionLosses.Loss, in alarms: AlarmTable) {

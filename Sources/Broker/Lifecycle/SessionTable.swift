@@ -216,6 +216,8 @@ final class SessionTable {
             wills.publishWill(of: session)
         }
         guard session.expiresAt <= context.now else { return false }
+        let stored = session.registration.map { $0.isCounted ? $0.queuedCount + $0.resendCount : 0 } ?? 0
+        drops.sessionExpired(of: session.clientID, messages: session.messagesInMemory.count + stored)
         terminate(session, reason: .sessionExpired)
         return true
     }

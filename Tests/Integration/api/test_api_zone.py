@@ -21,7 +21,7 @@ EMQX_DEFAULTS = {
         **{"keepalive_backoff": 0.75, "keepalive_multiplier": 1.5, "keepalive_check_interval": "30s"},
         **{"retry_interval": "infinity", "use_username_as_clientid": False, "peer_cert_as_username": "disabled"},
         **{"peer_cert_as_clientid": "disabled", "client_attrs_init": [], "clientid_override": "disabled"},
-        **{"session_expiry_interval": "2h", "message_expiry_interval": "infinity", "max_awaiting_rel": 100},
+        **{"session_expiry_interval": "30d", "message_expiry_interval": "infinity", "max_awaiting_rel": 100},
         **{"max_qos_allowed": 2, "mqueue_priorities": "disabled", "mqueue_default_priority": "lowest"},
         **{"mqueue_store_qos0": True, "max_mqueue_len": 1000, "max_inflight": 32, "max_subscriptions": "infinity"},
         **{"upgrade_qos": False, "await_rel_timeout": "300s"},

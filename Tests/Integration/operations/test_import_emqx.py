@@ -35,7 +35,7 @@ def test_a_node_starts_on_the_output_and_delivers_a_webhook(imported, sluice, cl
     flask_receiver.start()
     result = imported(
         {
-            "emqx.conf": listener(port) + "mqtt { max_inflight = 64, session_expiry_interval = 7200s }\n"
+            "emqx.conf": listener(port) + "mqtt { max_inflight = 64, session_expiry_interval = 720h }\n"
             "sysmon.os.cpu_high_watermark = 80%",
             "cluster.hocon": '''
             mqtt.max_inflight = 16
@@ -80,6 +80,24 @@ def test_a_node_starts_on_the_output_and_delivers_a_webhook(imported, sluice, cl
         assert remote.message().payload == b"61"
     (request,) = wait_for(lambda: flask_receiver.requests)
     assert (request.path, request.json, request.headers["Authorization"]) == ("/in/pump", {"t": 61}, "Bearer s3cret")
+
+
+def test_only_the_limits_that_were_written_are_imported(imported):
+    result = imported(
+        {
+            "emqx.conf": """
+            mqtt.session_expiry_interval = 2h
+            connectors.http.api {url = "https://example.org"}
+            actions.http.plain {connector = api, resource_opts {max_buffer_bytes = 256MB, request_ttl = 45s}}
+            actions.http.sized {connector = api, resource_opts {max_buffer_bytes = 1GB}}
+            rule_engine.rules.r {sql = "SELECT * FROM t", actions = ["http:plain", "http:sized"]}"""
+        }
+    )
+    result.check()
+    written = "".join(path.read_text() for path in result.out.rglob("*.yaml"))
+    assert "session_expiry_interval: 2h" in written and written.count("max_buffer_bytes") == 1
+    assert not [key for key in ("max_mqueue", "max_age", "max_bytes", "on_full") if key in written]
+    assert "refuses new QoS 1 and 2 messages" in result.notes("actions.http.sized")
 
 
 def test_a_bridge_of_emqx_5_0_is_shared_by_its_rules(imported):

@@ -130,6 +130,11 @@ final class SinkConverter {
         where options[key]?.text == usual {
             options[key] = nil
         }
+        if options["max_buffer_bytes"] != nil {
+            draft.changes.append(
+                "At resource_opts.max_buffer_bytes, Sluice refuses new QoS 1 and 2 messages, where EMQX drops the oldest rows. "
+                    + "For that, set buffer.on_full to drop_oldest.")
+        }
         if let ttl = options["request_ttl"],
             Units.duration(ttl.text).map({ $0 >= .seconds(1) }) ?? (ttl.text == "infinity")
         {

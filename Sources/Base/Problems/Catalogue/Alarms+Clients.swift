@@ -109,6 +109,25 @@ extension Alarms {
                 "further sessions have dropped \(drops.count.counting("message")), such as \(example)")
         }
 
+        package let sessionsExpired = AlarmType<(sessions: Int, messages: Int, clientID: String)>(
+            "sessions_expired", .warning, .alarms,
+            title: ("Sessions have expired with queued messages", "有会话过期时仍有排队的消息"),
+            meaning: (
+                "Sessions expired before their clients returned, and their queued messages were dropped. The alarm "
+                    + "ends four days after the last such expiry, at a restart, or when it is deactivated.",
+                "客户端未在会话过期前重新连接，排队的消息已被丢弃。请检查这些客户端，或调高会话过期间隔。"
+            )
+        ) {
+            Wording(
+                details: [
+                    "clientid": .text($0.clientID), "sessions": .integer($0.sessions), "dropped": .integer($0.messages),
+                ],
+                cause: "\($0.sessions.counting("session")) expired with \($0.messages.counting("queued message"))"
+                    + ($0.sessions == 1 ? ": that of " : "; the longest queue was that of ") + $0.clientID,
+                next: "raise mqtt.session_expiry_interval, or an MQTT 5 client's own interval; then run "
+                    + "sluice ctl alarms deactivate sessions_expired")
+        }
+
         package let publisherDenied = AlarmType<DeniedMessages>(
             "publisher_denied", .warning, .alarms, about: .client,
             title: ("A client's messages are all denied", "有客户端的消息全部被拒绝"),

@@ -69,8 +69,11 @@ final class EventDispatcher {
             roles.sender.receive(fed.queued(note), position: position, connection: connection, for: session, held)
         case .counts(let epoch, let unfed, let enqueued, let dropped):
             if dropped > 0 { drops.droppedInLog(Int(dropped), of: holder.sessions[epoch]) }
-            guard let session = holder.sessions[epoch], let held = HeldSession.of(session) else { return }
-            held.unfed = Int(unfed)
+            guard let session = holder.sessions[epoch], let held = HeldSession.of(session) else {
+                guard let clientID = holder.expiredUncounted.removeValue(forKey: epoch) else { return }
+                return drops.sessionExpired(of: clientID, messages: Int(unfed))
+            }
+            (held.unfed, held.isCounted) = (Int(unfed), true)
             session.statistics.enqueued += Int(enqueued)
             if session.retainedBacklog.hasOthers { delivery.sendQueued(of: session) }
         case .confirmed(let batch):

@@ -31,6 +31,7 @@ final class HeldSession: PersistedSession {
     var skipped: Set<UInt64> = []
     /// Queued messages that the leader has not fed.
     var unfed = 0
+    var isCounted = true
     /// Acknowledgements that ``CommandWriter`` has not written yet.
     var acknowledged: Range<UInt64> = 0..<0
     /// The connections whose times the log does not have yet.

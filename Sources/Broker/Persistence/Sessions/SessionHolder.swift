@@ -34,6 +34,8 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private var postponed: Set<UInt64> = []
     /// The log does not know these clean sessions, so they end with their connections. The keys are their ids.
     private var unregistered: [UInt64: Session] = [:]
+    /// By epoch, the clients whose sessions expired at their grant, before the leader reported the lengths of their queues.
+    var expiredUncounted: [UInt64: String] = [:]
     /// This cluster's log has the shard's sessions. It is nil unless the node is the only member.
     private var ownCluster: UInt64?
     /// The log from before a join still has these sessions. Their epochs would name other sessions in any other log.
@@ -134,6 +136,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         _ = release(session)
         storeRows(of: held)
         let reason = session.endReason ?? .sessionEnded
+        if reason == .sessionExpired, !held.isCounted { expiredUncounted[held.epoch] = session.clientID }
         let deletion = { [unowned self] in delete(epoch: held.epoch, reason: reason, sentBelow: held.sentBelow) }
         // The log keeps a waiting will for the session's next holder. An end is raised only once the will need not wait any
         // longer, and the deletion must then share its batch, or the next holder would end the connection again.
@@ -340,6 +343,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         for identifier in image.released {
             session.inflight.add(
                 nil, qos: 2, isRetained: false, identifiers: SubscriptionIdentifiers(), identifier: identifier,
+        held.isCounted = false
                 position: InflightEntry.noPosition)
         }
         session.inflight.beginResend()
@@ -399,7 +403,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     /// Other nodes have taken over all sessions, and have published their wills.
     func fenced() {
         followCluster()
-        postponed = []
+        (postponed, expiredUncounted) = ([], [:])
         unverified.removeAll()
         presence.fenced()
         for (epoch, session) in sessions {

@@ -93,7 +93,7 @@ package struct MQTTZone: Sendable {
             "ignore_loop_deliver", .bool, default: false, live: true, doc: "No Local for 3.1.1 clients.")
         sessionExpiryInterval = UInt32(
             clamping: mqtt.declare(
-                "session_expiry_interval", .duration, default: .seconds(7200), live: true,
+                "session_expiry_interval", .duration, default: .seconds(30 * 24 * 3600), live: true,
                 doc: "Session expiry for 3.1.1 clients with clean_session=0."
             ).components.seconds)
         messageExpiryInterval = mqtt.declare(
