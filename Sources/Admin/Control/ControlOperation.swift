@@ -100,6 +100,7 @@ package enum ControlOperations {
         ForgetKeyOperations.all, PayloadOperations.all, TransformationOperations.all, DoctorOperations.all,
         LoginCheck.all, DelayedOperations.all, RetainedPreviews.all, SecretOperations.all,
         TopicMetricOperations.all, ZoneSettings.all,
+        DiscardOperations.all,
     ].flatMap { $0 }
 }
 

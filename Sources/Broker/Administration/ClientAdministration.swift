@@ -58,6 +58,13 @@ package struct ClientAdministration: Sendable {
         }.isEmpty
     }
 
+    /// Drops a session's queued messages, and keeps the session.
+    /// - Returns: their number; nil if the client has no session here.
+    package func discardQueue(of clientID: String, isDryRun: Bool) throws(ShardTimeout) -> Int? {
+        try withSessions(of: [clientID], stores: !isDryRun) { $0.sessions.discardQueue(of: $1, isDryRun: isDryRun) }
+            .first
+    }
+
     /// Subscribes a client, which may be offline. No authorization source is asked.
     /// - Returns: nil if it has no session here; otherwise why each subscription was refused, or nil for one that was not.
     package func subscribe(_ clientID: String, to wanted: [SubscriptionStatus]) throws(ShardTimeout) -> [String?]? {

@@ -42,6 +42,8 @@ final class ShardCounters: Sendable {
     let forwardedIn = Counter()
     /// By ``DropReason``.
     private let deliveriesDropped = InlineArray<16, Counter> { _ in Counter() }
+    /// An operator's discards raise no events, so they have no ``DropReason``.
+    let deliveriesDiscarded = Counter()
     let retained = Counter()
     let retainedTooLarge = Counter()
     let retainedFull = Counter()
@@ -183,9 +185,10 @@ final class ShardCounters: Sendable {
             (name: "messages.dropped.\($0.text)", value: messagesDropped[$0.rawValue].current)
         }
         messages.append(("messages.dropped.await_pubrel_timeout", droppedAwaitingRelease.current))
-        let deliveries = DropReason.allCases.map {
+        var deliveries = DropReason.allCases.map {
             (name: "delivery.dropped.\($0.text)", value: deliveriesDropped[$0.rawValue].current)
         }
+        deliveries.append(("delivery.dropped.discarded", deliveriesDiscarded.current))
         messages.insert(("messages.dropped", messages.reduce(0) { $0 + $1.value }), at: 0)
         messages.append(("delivery.dropped", deliveries.reduce(0) { $0 + $1.value }))
         return messages + deliveries

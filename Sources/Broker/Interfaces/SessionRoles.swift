@@ -21,6 +21,9 @@ protocol SessionRecording: AnyObject {
     /// - Returns: false if it cannot be stored.
     func save(_ subscription: Subscription, of session: Session) -> Bool
     func forget(_ subscription: Subscription, of session: Session)
+    /// Removes the stored messages that are not in flight.
+    /// - Returns: their number.
+    func discardQueue(of session: Session, isDryRun: Bool) -> Int
     /// Deletes an ending session.
     func delete(_ session: Session)
 }

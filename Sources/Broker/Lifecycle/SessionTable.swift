@@ -294,6 +294,17 @@ final class SessionTable {
         rules.forgetProcess(of: session.clientID)
     }
 
+    /// Drops a session's queue for an operator, without events. Messages in flight to a connected client stay.
+    /// - Returns: the number of messages.
+    func discardQueue(of session: Session, isDryRun: Bool) -> Int {
+        let count = session.queue.count + (records?.discardQueue(of: session, isDryRun: isDryRun) ?? 0)
+        guard !isDryRun else { return count }
+        session.queue.drain { _ in }
+        session.statistics.dropped += count
+        context.counters.deliveriesDiscarded.add(count)
+        return count
+    }
+
     /// The node stops: reports the messages that offline sessions have only in memory.
     func dropQueuesInMemory() {
         assert(context.isDraining, "No client returns to these sessions.")

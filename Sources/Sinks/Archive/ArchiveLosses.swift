@@ -9,7 +9,8 @@ extension ArchiveSink.Settings {
             switch rows.cause {
             case .queueFull: .queueFull
             case .expired: .expired
-            case .failed: .failed
+            // Nodes of earlier versions cannot read a new cause.
+            case .failed, .discarded: .failed
             case .stopped: .stopped
             }
         let last = min(rows.times?.upperBound ?? runtime.read().wall, .max - 1)

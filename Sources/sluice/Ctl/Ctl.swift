@@ -53,7 +53,7 @@ struct Ctl: ParsableCommand {
     /// Options without a value; all others take one.
     private static let flags: Set<String> = [
         "--json", "--all-nodes", "--scram", "--discard", "--live", "--inspect", "--merge", "--replace",
-        "--close-listeners", "--dry-run", "--now", "--stop",
+        "--close-listeners", "--dry-run", "--now", "--stop", "--yes",
         "--ready", "--wait", "--retain", "--help", "-h", "--help-hidden", "--version", "--experimental-dump-help",
     ]
 

@@ -16,6 +16,10 @@ enum DeliveryRoutes {
     struct Resend: ControlMessage {
         var webhookId: String
     }
+    struct Discard: ControlMessage {
+        /// Without it, nothing changes and the reply is a preview.
+        var confirm: Bool?
+    }
     struct DeadLetterChange: ControlMessage {
         var node: String?
         var id: String?
@@ -31,7 +35,7 @@ enum DeliveryRoutes {
         var dryRun: Bool?
     }
 
-    static let all = metrics + (sinks + requests + deadLetters).map { $0.with(\.isStrict, true) }
+    static let all = metrics + (sinks + requests + discards + deadLetters).map { $0.with(\.isStrict, true) }
 
     private static let metrics: [Route] =
         [
@@ -102,6 +106,16 @@ enum DeliveryRoutes {
                 answers.map { try JSONValue(record: $0.value).adding(["node": .string($0.node)]) }, next: Int?.none)
         },
     ]
+
+    private static let discards: [Route] = [
+        ("/actions/{id}/discard", "id", "an action's queued rows", DiscardOperations.action),
+        ("/clients/{clientid}/discard", "clientid", "a session's queued messages", DiscardOperations.session),
+    ].map { path, parameter, backlog, operation in
+        .send(.post, path, "Count \(backlog), or with confirm discard them", body: Discard.self) { request, discard in
+            try request.rejectMembers(except: ["confirm"])
+            return try request.run(operation, .init(id: request[parameter], confirm: discard.confirm == true))
+        }
+    }
 
     private static let deadLetters: [Route] = [
         .get(

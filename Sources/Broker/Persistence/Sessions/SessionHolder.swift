@@ -152,6 +152,21 @@ final class SessionHolder: SessionRecording, SessionOwnership {
                 reportsDrops: rules.events.wantsDeliveryDropped))
     }
 
+    func discardQueue(of session: Session, isDryRun: Bool) -> Int {
+        guard session.isPersistent, let held = HeldSession.of(session) else { return 0 }
+        // A client may have stored the packet identifier of a QoS 2 message, which only the rest of that flow releases.
+        let sent = session.connection == nil ? held.resend.filter { $0.qos == 1 }.map(\.position) : []
+        let count = held.queuedCount + sent.count
+        guard !isDryRun else { return count }
+        for position in sent { sender.acknowledged(position, of: held) }
+        writer.append(.acknowledge(epoch: held.epoch, held.sentBelow..<UInt64.max))
+        if !sent.isEmpty { held.resend.removeAll { $0.qos == 1 } }
+        let fed = held.buffer.count
+        held.buffer.removeAll { $0.position >= held.sentBelow }
+        held.unfed = max(0, held.unfed - count + fed - held.buffer.count)
+        return count
+    }
+
     /// The log applies the rows of a QoS 2 message only under its session's epoch, so they must precede the command that ends it.
     private func storeRows(of held: HeldSession) {
         if held.lastFlowNumber != 0, rules.pending.storesRows { rules.storeRows() }
@@ -328,6 +343,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
 
     private func restoreQueue(of session: Session, _ held: HeldSession, _ image: SessionImage) {
         session.makePersistent()
+        held.isCounted = false
         held.sentBelow = image.status.sentBelow
         held.lastFlowNumber = image.lastFlowNumber
         held.resend = Deque(image.sent.map { ($0.position, $0.note.qos) })
@@ -343,7 +359,6 @@ final class SessionHolder: SessionRecording, SessionOwnership {
         for identifier in image.released {
             session.inflight.add(
                 nil, qos: 2, isRetained: false, identifiers: SubscriptionIdentifiers(), identifier: identifier,
-        held.isCounted = false
                 position: InflightEntry.noPosition)
         }
         session.inflight.beginResend()

@@ -14,6 +14,8 @@ package struct SinkCounters: Sendable, Equatable {
     package private(set) var droppedExpired = 0
     /// In memory when the sink stopped.
     package private(set) var droppedStopped = 0
+    /// By an operator.
+    package private(set) var droppedDiscarded = 0
     /// Waiting for an attempt, or for the commit of their dead letters.
     package var queuing = 0
     package var queuingBytes = 0
@@ -30,7 +32,7 @@ package struct SinkCounters: Sendable, Equatable {
 
     package init() {}
 
-    package var dropped: Int { droppedQueueFull + droppedExpired + droppedStopped }
+    package var dropped: Int { droppedQueueFull + droppedExpired + droppedStopped + droppedDiscarded }
     package var addsUp: Bool { received == success + failed + dropped + queuing + inflight }
 
     /// EMQX's metric names, in the order of its documentation, and then Sluice's own.
@@ -41,6 +43,7 @@ package struct SinkCounters: Sendable, Equatable {
             ("retried.success", retriedSuccess), ("retried.failed", retriedFailed), ("dropped", dropped),
             ("dropped.expired", droppedExpired), ("dropped.queue_full", droppedQueueFull),
             ("dropped.resource_stopped", droppedStopped), ("unaffected", unaffected),
+            ("dropped.discarded", droppedDiscarded),
         ]
     }
 
@@ -65,6 +68,7 @@ package struct SinkCounters: Sendable, Equatable {
         case .queueFull: droppedQueueFull += receipt.rows
         case .expired: droppedExpired += receipt.rows
         case .stopped: droppedStopped += receipt.rows
+        case .discarded: droppedDiscarded += receipt.rows
         }
     }
 
@@ -96,6 +100,7 @@ package struct SinkCounters: Sendable, Equatable {
         sum.droppedQueueFull += more.droppedQueueFull
         sum.droppedExpired += more.droppedExpired
         sum.droppedStopped += more.droppedStopped
+        sum.droppedDiscarded += more.droppedDiscarded
         sum.queuing += more.queuing
         sum.queuingBytes += more.queuingBytes
         sum.inflight += more.inflight

@@ -1,6 +1,6 @@
 /// Rows that have ended for one cause without being delivered, with the times of their events in milliseconds since 1970.
 package struct LostRows: Sendable {
-    package enum Cause: Sendable { case queueFull, expired, failed, stopped }
+    package enum Cause: Sendable { case queueFull, expired, failed, stopped, discarded }
 
     package let cause: Cause
     package private(set) var count = 0
@@ -31,9 +31,10 @@ struct LostRowsByCause: Sendable {
     var expired = LostRows(.expired)
     var failed = LostRows(.failed)
     var stopped = LostRows(.stopped)
+    var discarded = LostRows(.discarded)
 
     func forEach(_ body: (LostRows) -> Void) {
-        guard queueFull.count + expired.count + failed.count + stopped.count > 0 else { return }
-        for rows in [queueFull, expired, failed, stopped] where rows.count > 0 { body(rows) }
+        guard queueFull.count + expired.count + failed.count + stopped.count + discarded.count > 0 else { return }
+        for rows in [queueFull, expired, failed, stopped, discarded] where rows.count > 0 { body(rows) }
     }
 }

@@ -10,6 +10,8 @@ enum DropPolicy: String {
     case messageExpiry = "expired"
     /// `buffer.mode: memory`, after `shutdown.drain_timeout`.
     case stopped
+    /// `sluice ctl queues discard`.
+    case discarded
 }
 
 /// Why a row cannot be delivered.

@@ -6,7 +6,7 @@ import RowQueue
 struct RowExit {
     /// Queued rows that have ended.
     struct Receipt {
-        enum Counter { case success, unaffected, failed, queueFull, expired, stopped }
+        enum Counter { case success, unaffected, failed, queueFull, expired, stopped, discarded }
 
         let counter: Counter
         let rows: Int
@@ -99,6 +99,9 @@ struct RowExit {
             assert(!frame.place.isStored, "A stop leaves stored rows in their log.")
             report.lost.stopped.add(at: frame.eventMilliseconds)
             return Receipt(.stopped, frame)
+        case .discarded:
+            report.lost.discarded.add(at: frame.eventMilliseconds)
+            return Receipt(.discarded, frame)
         }
     }
 
@@ -155,6 +158,12 @@ struct RowExit {
         report.reason = "damaged on disk"
         report.error = report.reason
         return Receipt(.failed, rows: rows, bytes: 0, isStored: true)
+    }
+
+    /// Ends rows that an operator has removed from their log unread, so they have no trace.
+    mutating func endDiscarded(_ rows: Int) -> Receipt {
+        report.lost.discarded.add(unread: rows)
+        return Receipt(.discarded, rows: rows, bytes: 0, isStored: true)
     }
 
     /// Ends rows that could not be rendered, and whose events the action's `on_error` has taken. Their shard has traced both.

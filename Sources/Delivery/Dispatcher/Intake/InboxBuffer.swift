@@ -119,6 +119,21 @@ struct InboxBuffer {
         uses[use].count(receipt)
     }
 
+    /// Counts rows that an operator has removed from a log.
+    mutating func endDiscarded(_ count: Int, use: Int) {
+        uses[use].adopt(count, bytes: 0)
+        let receipt = exit.endDiscarded(count)
+        uses[use].count(receipt)
+    }
+
+    /// Drops the rows that are only in memory, while the worker has no lease.
+    /// - Returns: their number.
+    mutating func discardUnstored() -> Int {
+        let known = uses.total.droppedDiscarded
+        removeRows(droppingUnstoredBy: .discarded)
+        return uses.total.droppedDiscarded - known
+    }
+
     /// The worker drops its rows, which are older. If it does not come round, as during a write that hangs, these go.
     private mutating func makeRoom(_ excess: Int) {
         var left = excess
@@ -230,17 +245,17 @@ struct InboxBuffer {
     mutating func withdrawStored() {
         hasAllRows = false
         guard scannedEnds.take() != nil else { return }
-        removeRows(includingUnstored: false)
+        removeRows(droppingUnstoredBy: nil)
     }
 
     /// The worker ends. The rows in memory are dropped, and so are those that come later.
     mutating func close() {
         isClosed = true
         scannedEnds = nil
-        removeRows(includingUnstored: true)
+        removeRows(droppingUnstoredBy: .stopped)
     }
 
-    private mutating func removeRows(includingUnstored: Bool) {
+    private mutating func removeRows(droppingUnstoredBy policy: DropPolicy?) {
         let all = exchange(&chunks, with: [])
         rows = 0
         bytes = 0
@@ -248,10 +263,10 @@ struct InboxBuffer {
             chunk.filter { frame in
                 if frame.place.isStored {
                     uses[frame.use].withdraw(1, bytes: frame.length)
-                } else if includingUnstored {
-                    drop(frame, by: .stopped)
+                } else if let policy {
+                    drop(frame, by: policy)
                 }
-                return !frame.place.isStored && !includingUnstored
+                return !frame.place.isStored && policy == nil
             }
         }
         prepend(all.filter { !$0.buffer.isEmpty })

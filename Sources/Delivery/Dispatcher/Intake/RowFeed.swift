@@ -156,7 +156,7 @@ final class RowFeed: @unchecked Sendable {
     }
 
     private func use(_ key: UseKey, isCurrent: Bool) -> Int {
-        inbox.withBuffer { isCurrent ? $0.uses.latestIndex(of: key) : $0.uses.index(of: key) }
+        inbox.withBuffer { $0.uses.index(of: key, isCurrent: isCurrent) }
     }
 
     private func loadBatches() -> ReadResult {

@@ -20,9 +20,10 @@ struct UseCounters {
         return keys.count - 1
     }
 
-    /// The same, for the latest generation of the key's rule.
-    mutating func latestIndex(of key: UseKey) -> Int {
-        index(
+    /// The same for a stored row. One that was written for the action as it is counts for the latest generation of its rule.
+    mutating func index(of key: UseKey, isCurrent: Bool) -> Int {
+        guard isCurrent else { return index(of: key) }
+        return index(
             of: keys.filter { $0.ruleID == key.ruleID && $0.place == key.place }.max { $0.generation < $1.generation }
                 ?? key)
     }

@@ -194,6 +194,11 @@ package final class SinkRuntime: Sendable {
     /// The running sink with that id.
     package func sink(_ id: String) -> SinkHandle? { directory.running.withLock { $0[id] } }
 
+    /// The worker of a queue, also while its action is disabled.
+    func control(of queue: ActionQueue) -> WorkerControl? {
+        state.withLock { $0.handles }.last { $0.queue === queue }?.control
+    }
+
     /// The running sinks, and the removed ones that are still delivering.
     package var sinks: [SinkHandle] {
         state.withLock { $0.handles }.filter { $0.control.lostRows == nil && $0.control.orders.mode != .disabled }

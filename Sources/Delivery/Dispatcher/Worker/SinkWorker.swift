@@ -71,9 +71,11 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             deadline = quiesce(run, orders, now)
         } else {
             takeDrops(for: nil, now)
+            let isHeld = now < orders.heldUntil
+            if isHeld { deadline = min(deadline, orders.heldUntil) }
             guard
                 control.awaitLease(
-                    for: goal == .leave ? nil : version, isSending: goal != .leave || orders.mode == .running)
+                    for: goal == .leave || isHeld ? nil : version, isSending: goal != .leave || orders.mode == .running)
             else { return now }
             if goal == .leave {
                 guard let next = leave(orders, now) else { return nil }

@@ -13,6 +13,8 @@ final class WorkerControl: QueueReader {
         var isConfirmed = true
         /// The node stops by then.
         var stopAt: Int64?
+        /// It takes no lease before then, because an operator discards the queue's rows.
+        var heldUntil: Int64 = 0
         var feed: RowFeed?
         var tests: [TestCall] = []
         var skips: [SkipCall] = []
@@ -177,7 +179,9 @@ final class WorkerControl: QueueReader {
     func accept(_ lease: QueueLease) -> Bool {
         defer { inbox.wake() }
         return state.withLock { state in
-            guard let version = state.awaitsLease.take() else { return false }
+            guard let version = state.awaitsLease.take(), runtime.nanoseconds >= state.orders.heldUntil else {
+                return false
+            }
             // Under the inbox's lock, so that each stored row is either found by the scan or handed over.
             if lease.hasLocal { inbox.withBuffer { $0.scannedEnds = lease.scanner.localEnds() } }
             state.orders.feed = RowFeed(lease, of: queue, inbox, version)

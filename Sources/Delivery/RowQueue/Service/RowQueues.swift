@@ -208,6 +208,11 @@ package final class RowQueues: @unchecked Sendable {
         StoredBacklog(where: isCounted, in: logs.shared) { sharedContents.value.withLock { $0 } }
     }
 
+    /// Fixes the rows that an operator discards. Later ones stay.
+    package func beginDiscard(of queue: ActionQueue) -> RowDiscard {
+        RowDiscard(queue, shared: sharedContents.value.withLock { $0 })
+    }
+
     /// Whether any rows are queued in the cluster.
     package var hasRows: Bool {
         queues.contains { $0.clusterRows > 0 } || state.withLock { !$0.summary.parkedRows.isEmpty }
