@@ -347,8 +347,8 @@ let testsAndBenchmarks = [
         "BrokerTests",
         [
             "Access", "Archive", "Broker", "Buffers", "ConfigSchema", "Consensus", "Control", "History", "JSONTree",
-            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RuleEngine",
-            "Storage", "TLS", log,
+            "Listeners", "MQTTCodec", "Membership", "Mesh", "NodeConfig", "Problems", "Replication", "RowQueue",
+            "RuleEngine", "Storage", "TLS", log,
         ]),
     tests("BuffersTests", ["Buffers"]),
     tests(

@@ -202,6 +202,24 @@ interface HealthSummary {
   problems: { kind: "rule" | "action" | "listener"; id: string; health: Health }[];
   missing_nodes: string[];
 }
+interface Queue {
+  kind: "action" | "rule" | "session" | "broadcast";
+  id: string;
+  node: string | null;
+  rows: number;
+  dead_letters: number;
+  bytes: number;
+  capacity_bytes: number | null;
+  oldest_age_ms: number | null;
+  growth_bytes_per_second: number | null;
+  full_in_ms: number | null;
+}
+interface QueueList {
+  queues: Queue[];
+  sessions: { count: number; messages: number } | null;
+  budgets: { node: string; free_bytes: number | null; free_rows: number | null }[];
+  missing_nodes: string[];
+}
 interface Rule {
   id: string;
   health: Health;

@@ -11,8 +11,11 @@ import { meaningOf } from "./i18n.js";
 export function classify({ name, kind, subject }) {
   const rank = KINDS.findIndex(([known]) => known === kind);
   if (rank < 0) return { name, kind, about: "", subject: "", tone: "warning", title: name, rank: KINDS.length };
-  const [, tone, about, title] = KINDS[rank];
-  return { name, kind, about, subject: subject ?? "", tone, title: meaningOf(`title_${kind}`) ?? title, rank };
+  const [, tone, declared, title] = KINDS[rank];
+  // A rule's own dead letters have the alarms of an action named `rule:<id>`.
+  const rule = declared === "action" && subject?.match(/^rule:(.*)/s)?.[1];
+  const about = rule ? "rule" : declared;
+  return { name, kind, about, subject: rule || (subject ?? ""), tone, title: meaningOf(`title_${kind}`) ?? title, rank };
 }
 
 /**

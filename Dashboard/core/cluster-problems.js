@@ -22,7 +22,8 @@ import { alarmGroups } from "./alarms.js";
  */
 const SAME_FAULT = {
   deliveries_failing: ["action", "rows_refused"],
-  buffer_full: ["publishers_held"],
+  buffer_full: ["queue_full", "publishers_held"],
+  dead_letters: ["dead_letters"],
   rows_blocked: ["destination_failing", "redis_replication", "row_stuck"],
   rows_lost: ["rows_lost"],
   replies_failing: ["replies_failed"],

@@ -127,7 +127,7 @@ const HEALTH_REASONS = {
   health_action_unknown: "该规则的某个动作状态未知。",
   health_actions_disabled: "该规则的所有动作都已停用。",
   health_cannot_start: "有节点无法运行该动作，它的记录会留在队列中。请在该节点上修复。",
-  health_buffer_full: "缓冲区已满，记录被丢弃或发布者被暂停。请恢复接收方，或调大缓冲区。",
+  health_buffer_full: "缓冲区已满，消息被拒绝、记录被丢弃或发布者被暂停。请恢复接收方，或调大缓冲区。",
   health_deliveries_failing: "投递持续失败。请检查接收方和动作的设置。",
   health_dead_letters: "该动作有死信，并且自上次失败、重启或修改以来还没有成功投递过记录。请排除原因后重放死信，或将其清除。",
   health_rows_lost: "最近有部分记录未能投递。请查看失败的请求和死信。",

@@ -11,6 +11,7 @@ import { isBacklogKnown } from "../core/status.js";
 import { healthNotice } from "../components/health.js";
 import { figure, pageHeader, tabs } from "../components/layout.js";
 import { ruleLink } from "../components/links.js";
+import { queueCard } from "../components/queues.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
 import { badge, liveRegion, loadingState } from "../components/states.js";
 import { streamCard } from "../components/streams.js";
@@ -90,7 +91,12 @@ export async function render(page) {
     top.refresh();
     log?.refresh();
   };
-  const top = liveRegion(page.signal, load, (current) => header((latest = current), tab, refresh), 2000);
+  const top = liveRegion(
+    page.signal,
+    (signal) => Promise.all([load(signal), tab === "deliveries" && get("queues", {}, signal)]),
+    ([current, queues]) => [header((latest = current), tab, refresh), queues && queueCard(queues, sink.id)],
+    2000,
+  );
   replace(
     page.root,
     top.element,

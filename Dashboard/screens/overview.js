@@ -12,6 +12,7 @@ import { poll } from "../core/tasks.js";
 import { PERIOD, lineChart, sparkline } from "../components/chart.js";
 import { button } from "../components/form.js";
 import { card, figure, pageHeader } from "../components/layout.js";
+import { queueCard } from "../components/queues.js";
 import { backlogCount } from "../components/sinks.js";
 import { errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
 import { factTable } from "./overview/facts.js";
@@ -84,6 +85,8 @@ export function render(page) {
   let samples = [];
   /** @type {HealthSummary | null} */
   let health = null;
+  /** @type {QueueList | null} */
+  let queues = null;
   /** @type {unknown} */
   let healthError = null;
 
@@ -100,6 +103,7 @@ export function render(page) {
       missingNodes(unexplained),
       !error && memberChanges(overview),
       problemCard(problems),
+      !error && queues && queueCard(queues),
       !error && (health ? healthCard(health) : !!healthError && notice("warning", messageOf(healthError))),
     );
     patch(drawing, topology(nodes));
@@ -124,11 +128,11 @@ export function render(page) {
     signal,
     5000,
     async (run) => {
-      [health] = await Promise.all([get("health_summary", {}, run), loadActionTypes(run)]);
+      [health, queues] = await Promise.all([get("health_summary", {}, run), get("queues", {}, run), loadActionTypes(run)]);
       draw();
     },
     (error) => {
-      health = null;
+      health = queues = null;
       healthError = error;
       draw();
     },

@@ -309,7 +309,7 @@ def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab
     receiver.fault = lambda *_: 400
     add_webhook([node], name, receiver.url)
     publish(node, f"{name}/a", ["{}"] * 5)
-    wait_for(lambda: len([alarm for alarm in node.ask("alarms activated") if name in alarm["name"]]) > 1)
+    wait_for(lambda: len([alarm for alarm in node.ask("alarms activated") if name in alarm["name"]]) > 2)
     tab = open_tab(node)
     tab.go("actions", name)
     expect(tab.figure("Failed")).to_have_text("5")

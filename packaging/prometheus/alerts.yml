@@ -38,6 +38,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops messages for slow or offline subscribers. Run: sluice ctl clients list"
 
+      - alert: SluiceQueueFilling
+        expr: sluice_queue_full_in_seconds < 3 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue of {{ $labels.kind }} {{ $labels.id }} will be full within three days. Run: sluice ctl queues list"
+
       - alert: SluiceSinkFailing
         expr: increase(sluice_action_dropped_total[5m]) > 0 or increase(sluice_action_failed_total[5m]) > 0
         labels: {severity: warning}

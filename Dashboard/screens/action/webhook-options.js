@@ -90,9 +90,11 @@ export function optionFields(definition, keys, onChange) {
   const summarize = () =>
     replace(
       summary,
-      t("A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.", {
-        age: definition.buffer?.max_age ?? "24h",
-      }),
+      definition.buffer?.max_age && definition.buffer.max_age !== "infinity"
+        ? t("A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.", {
+            age: definition.buffer.max_age,
+          })
+        : t("A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it."),
     );
   const short = (/** @type {string} */ placeholder) => input({ class: "mono", placeholder });
   const methods = ["post", "put", "patch", "get", "delete"];
@@ -139,7 +141,7 @@ export function optionFields(definition, keys, onChange) {
           "div",
           { class: "fields" },
           field(t("Maximum attempts"), bind(short("unlimited"), "retry.max_attempts", CODECS.number)),
-          field(t("Maximum age"), bind(short("24h"), "buffer.max_age")),
+          field(t("Maximum age"), bind(short("infinity"), "buffer.max_age")),
         ),
       ),
       fold(t("All options"), foldedFields(keys, definition, OWN_KEYS)),

@@ -40,7 +40,7 @@ function areaScreen({ about, subject, alarm }) {
   if (kind === "access_rules_differ") return [t("Open the settings"), href("access", "", { tab: "authenticators" })];
   if (/^(peer_)?rules?_/.test(kind)) return [t("Show the rules"), href("rules")];
   if (kind === "dead_letters_dropped") return [t("Show the dead letters"), href("actions")];
-  if (["sessions_dropping", "publishers_denied"].includes(kind)) return [t("Show the clients"), href("clients")];
+  if (["sessions_dropping", "session_queues_half_full", "publishers_denied"].includes(kind)) return [t("Show the clients"), href("clients")];
   const node = about === "node" ? subject : alarm?.raised[0].node;
   return [t("Show the nodes"), href("system", "", { tab: "nodes", node })];
 }

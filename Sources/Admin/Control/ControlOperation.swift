@@ -99,8 +99,7 @@ package enum ControlOperations {
         RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
         ForgetKeyOperations.all, PayloadOperations.all, TransformationOperations.all, DoctorOperations.all,
         LoginCheck.all, DelayedOperations.all, RetainedPreviews.all, SecretOperations.all,
-        TopicMetricOperations.all, ZoneSettings.all,
-        DiscardOperations.all,
+        TopicMetricOperations.all, ZoneSettings.all, QueueOperations.all, DiscardOperations.all,
     ].flatMap { $0 }
 }
 

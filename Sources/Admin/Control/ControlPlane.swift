@@ -19,10 +19,12 @@ package final class ControlPlane: Sendable {
     let monitor: MetricSampler
     let outcomes: OutcomeHistory
     let subscribers: SubscriberCensus
+    let queues: QueueMonitor
     let audit: AuditLog
     package let history: any HistoryService
     let baselines = MetricBaselines()
     let listenerGate: ListenerGate
+    private let queueAlarms = QueueAlarms()
     private let accessDrift = AccessDrift()
     private let denialInquiry = DenialInquiry()
     /// Asks the process to stop, as SIGTERM does.
@@ -60,6 +62,7 @@ package final class ControlPlane: Sendable {
         let outcomes = OutcomeHistory(node: node, rules: rules.active)
         self.outcomes = outcomes
         subscribers = SubscriberCensus(node: node)
+        queues = QueueMonitor(node: node, queues: rules.active.runtime.queues)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
         self.history = history.init(
             node: node, rules: rules, cluster: cluster, dataDirectory: configuration.node.dataDirectory, logger: logger)
@@ -70,7 +73,10 @@ package final class ControlPlane: Sendable {
     package func start() throws(ControlError) {
         try history.start(self)
         try rules.coverage.start()
-        if node.hasThreads { monitor.start() }
+        if node.hasThreads {
+            monitor.start()
+            queueAlarms.start(self)
+        }
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)
@@ -82,6 +88,7 @@ package final class ControlPlane: Sendable {
     /// Waits for the operations that other nodes have asked for.
     package func stop() {
         monitor.stop()
+        queueAlarms.stop()
         listenerGate.stop()
         accessDrift.stop()
         denialInquiry.stop()

@@ -22,13 +22,16 @@ package enum LossCause: String, Sendable {
         }
     }
 
+    private static let raiseLimits =
+        "raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes; a persistent session without them is limited by "
+        + "queues.disk_budget and queues.memory_budget"
+
     package var remedy: String {
-        let raise = "raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes"
-        return switch self {
-        case .queueFull: raise
-        case .offline: "reconnect the client or remove its session, or \(raise)"
-        case .inflightFull: "raise mqtt.max_inflight and the client's Receive Maximum, or \(raise)"
-        case .slowReader: "speed up the client or share its subscription, or \(raise)"
+        switch self {
+        case .queueFull: Self.raiseLimits
+        case .offline: "reconnect the client or remove its session, or \(Self.raiseLimits)"
+        case .inflightFull: "raise mqtt.max_inflight and the client's Receive Maximum, or \(Self.raiseLimits)"
+        case .slowReader: "speed up the client or share its subscription, or \(Self.raiseLimits)"
         case .memoryFull: "raise mqtt.max_total_mqueue_bytes"
         case .tooLarge: "raise the client's Maximum Packet Size, or publish smaller messages"
         }

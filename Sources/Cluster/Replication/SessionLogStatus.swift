@@ -54,7 +54,7 @@ extension SessionService {
         return status
     }
 
-    var leaderName: String? {
+    package var leaderName: String? {
         switch client.served?.leader {
         case .local: name
         case .peer(let slot): peers.first { $0.slot == slot }?.name.text

@@ -42,8 +42,13 @@ struct ActionCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             let health = HealthLookup(.action, on: node)
+            func completed(_ sink: SinkRecord) throws -> SinkRecord {
+                var sink = try health.adding(to: sink)
+                sink.queues = try node.queues()?.queues.filter { [id = sink.id] in $0.kind == .action && $0.id == id }
+                return sink
+            }
             try node.show(
-                SinkOperations.show, Target(id: id), completing: { try health.adding(to: $0) },
+                SinkOperations.show, Target(id: id), completing: completed,
                 merging: { SinkRecord(merging: $0.answers, missingNodes: $0.missingNodes) },
                 text: { $0.details(askedAs: id) })
         }
@@ -68,7 +73,7 @@ struct ActionCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.pause, .init(id: id, paused: true)) {
-                "\(ShortForm.naming($0.id)) is paused. Its rows are buffered, within buffer.max_bytes and max_age.\n"
+                "\(ShortForm.naming($0.id)) is paused. Its rows are queued until the queue is full.\n"
             }
         }
     }
@@ -178,6 +183,9 @@ extension SinkRecord {
         text += "\n" + problems.lines { "  \(ShortForm.naming($0))" }
         if let (label, cores) = senderField {
             text += "Cluster:\n" + Text.fields(width: 24, [(label, cores), ("queued rows", clusterQueued)])
+        }
+        if let queues, !queues.isEmpty {
+            text += "Queue:\n" + queues.lines { "  \($0.node ?? "replicated"): \($0.figures)" }
         }
         if let limitedBy { text += "Limited by:\n  \(limitedBy): \(Self.limits[limitedBy] ?? "")\n" }
         text += "Metrics:\n" + Text.fields(width: 24, Self.metricNames.map { ($0, metrics[$0]) })

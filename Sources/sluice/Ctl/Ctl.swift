@@ -22,7 +22,7 @@ struct Ctl: ParsableCommand {
             RetainerCommands.self,
             DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, ActionCommands.self,
             SourceCommands.self, SecretCommands.self,
-            PayloadCommands.self, DeadLetterCommands.self,
+            PayloadCommands.self, DeadLetterCommands.self, QueueCommands.self,
             ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
             AccessCommands.self,
             UserCommands.self,

@@ -12,11 +12,16 @@ struct StatusCommand: NodeCommand {
 
     func run(on node: NodeSession) throws {
         var summary: HealthSummary?
+        var queues: QueueList?
         // A readiness probe must not wait for other nodes.
         func judged(_ status: NodeOperations.Status) throws -> NodeOperations.Status {
-            if !ready, summary == nil { summary = try node.client.run(HealthOperations.summary, Empty()) }
+            if !ready, summary == nil {
+                summary = try node.client.run(HealthOperations.summary, Empty())
+                queues = try node.queues()
+            }
             var status = status
             status.health = summary
+            status.queues = queues
             return status
         }
         try node.show(NodeOperations.status, .init(ready: ready), completing: judged) { status in
@@ -31,7 +36,7 @@ struct StatusCommand: NodeCommand {
                 let names = Terminal.isForPeople() ? status.alarms.map(Text.alarmName) : status.alarms
                 text += "Active alarms: \(names.joined(separator: ", ")). For details: sluice ctl alarms activated\n"
             }
-            return text + (status.health?.text ?? "")
+            return text + (status.health?.text ?? "") + (status.queues?.summary ?? "")
         }
     }
 }

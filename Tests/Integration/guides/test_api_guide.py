@@ -105,5 +105,6 @@ def test_the_alert_rules_name_only_metrics_that_are_served(sluice):
     port = free_port()
     rules = {"a.yaml": 'archive: {all: {trigger: "#", path: all.jsonl}}'}
     sluice({"prometheus": {"listen": f"127.0.0.1:{port}"}}, rules)
-    named = set(re.findall(r"\b(?:sluice|process)_\w+", ALERTS.read_text()))
+    # Only a growing queue has a forecast, which test_queues.py checks.
+    named = set(re.findall(r"\b(?:sluice|process)_\w+", ALERTS.read_text())) - {"sluice_queue_full_in_seconds"}
     assert named and named <= set(re.findall(r"^\w+", fetch(port, "/metrics"), re.M))

@@ -12,6 +12,7 @@ def losses(node) -> dict:
     return {
         alarm["name"].removeprefix("session_dropping/"): (alarm["details"]["reason"], alarm["details"]["dropped"])
         for alarm in active
+        if alarm["name"] != "session_queues_half_full"
     }
 
 

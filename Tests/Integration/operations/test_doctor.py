@@ -111,7 +111,7 @@ def test_no_finding_is_hidden_by_a_namesake_or_an_optional_proxy(sluice, client)
     wait_for(lambda: not node.ask("clients show", "pump")["connected"])
     client(node).publish_all("t", [b"x"] * 12, qos=1)
     wait_for(lambda: {"rule_failing/pump", "session_dropping/pump"} <= set(alarms(node)))
-    found = set(codes(examine(node))) - {"file_limit_low"}
+    found = set(codes(examine(node))) - {"file_limit_low", "session_queues_half_full"}
     assert found == {"listener_open", "session_dropping", "statement_failing"}
 
 
@@ -304,9 +304,10 @@ rules:
 def test_a_small_disk_and_a_full_one(sluice, tmp_path):
     with lasting_disk(tmp_path) as (wrapper, filler):
         rules = {"a.yaml": webhook_rule("a", "a", f"http://127.0.0.1:{free_port()}")}
-        node = sluice({"node": {"data_dir": str(tmp_path / "data")}}, rules, wrapper=wrapper)
+        config = {"node": {"data_dir": str(tmp_path / "data")}, "queues": {"disk_budget": "64MB"}}
+        node = sluice(config, rules, wrapper=wrapper)
         report = wait_for_codes(node, "disk_too_small", wrapper=wrapper)
-        assert "buffers may grow by 64 MB" in only(report, "disk_too_small")["message"]
+        assert "queues may grow by 64 MB" in only(report, "disk_too_small")["message"]
         fill(filler)
         wait_for_codes(node, "disk_full", wrapper=wrapper)
         filler.unlink()

@@ -73,18 +73,17 @@ def test_rejected_inputs_are_counted_raise_an_alarm_and_reach_on_error(sluice, c
     assert (by_error["state_limit"]["key"], by_error["state_limit"]["topic"]) == ("b", "t/2")
     assert state(broker, "mean")["rejected"] == {"late_event": 1, "future_event": 1, "state_limit": 1, "failed": 0}
     assert broker.rule("mean")["state.rejected"] == 3
-    wait_for(lambda: alarms(broker) == ["rule_failing/mean"])
+    wait_for(lambda: "rule_failing/mean" in alarms(broker))
 
 
 def test_a_rule_that_keeps_failing_raises_an_alarm_until_it_is_edited(sluice, client):
     broker = sluice(rules=rule_file(plain={"sql": SELECT}))
     client(broker, "meter-7").publish_all("t/7", [b"secret"] * 10, 1)
-    alarm = wait_for(lambda: broker.ask("alarms activated"))[0]
-    assert alarm["name"] == "rule_failing/plain"
+    [alarm] = wait_for(lambda: [each for each in broker.ask("alarms activated") if each["name"] == "rule_failing/plain"])
     assert "decode_json, client meter-7, topic t/7" in alarm["message"]
     assert "client meter-7, topic t/7" in broker.ctl("rules", "show", "plain").stdout
     edit(broker, plain={"sql": 'SELECT payload FROM "t/+"'})
-    wait_for(lambda: alarms(broker) == [])
+    wait_for(lambda: alarms(broker) == ["dead_letters:rule:plain"])
 
 
 def test_state_survives_kills_and_an_outage_is_not_silence(sluice, client, faulty_receiver):

@@ -36,7 +36,7 @@ extension DoctorFacts {
         let archiveFiles = try? plane.history.store.files().map(\.entry)
         let survey = InstallationSurvey(
             configuration: active, file: plane.configurationFile, rules: definitions, access: AccessSurvey(control),
-            archiveFiles: archiveFiles, bufferedBytes: Dictionary(sinks.map { ($0.id, $0.bufferedBytes) }) { $0 + $1 },
+            archiveFiles: archiveFiles, bufferedBytes: sinks.reduce(0) { $0 + $1.bufferedBytes },
             isInNode: true)
         let loaded = BrokerConfiguration.load(file: plane.configurationFile, environment: .process(), catalogue: .full)
         self.init(node: plane.nodeName, installation: survey.installation)
@@ -88,7 +88,7 @@ extension DoctorFacts {
             InstallationSurvey(
                 configuration: configuration, file: file, rules: definitions,
                 access: AccessSurvey(configuration, environment: environment),
-                archiveFiles: archiveFiles, bufferedBytes: [:], isInNode: false
+                archiveFiles: archiveFiles, bufferedBytes: 0, isInNode: false
             ).installation
         if withSupport { support = try SupportData.definitions(configuration, definitions) }
     }

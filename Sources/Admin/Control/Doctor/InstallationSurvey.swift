@@ -1,7 +1,6 @@
 import Access
 import Archive
 import ConfigSchema
-import Dispatcher
 import FoundationEssentials
 import Glibc
 import Mesh
@@ -18,8 +17,8 @@ struct InstallationSurvey {
     let access: AccessSurvey
     /// Nil if they cannot be listed.
     let archiveFiles: [FileEntry]?
-    /// By action id.
-    let bufferedBytes: [String: Int]
+    /// The actions' rows take this much of the budget already.
+    let bufferedBytes: Int
     /// Whether this process is the node.
     let isInNode: Bool
 
@@ -119,16 +118,8 @@ struct InstallationSurvey {
         return Int(clamping: isInNode ? limit.rlim_cur : limit.rlim_max)
     }
 
-    /// Without the buffers of archives, which fill only while the disk is failing anyway.
-    private var bufferGrowth: Int {
-        let environment = SinkEnvironment(dataDirectory: dataDirectory, hasStore: configuration.durability != .none)
-        return rules.actions.filter { $0.isEnabled && $0.type != ArchiveSink.typeName }.reduce(0) { sum, action in
-            // An action without a definition cannot start, which its verdict says.
-            guard let worker = try? action.sinkDefinition(in: environment).worker, worker.isStored else { return sum }
-            return min(
-                Self.maxBytes, sum + max(0, min(Self.maxBytes, worker.maxBytes) - (bufferedBytes[action.id] ?? 0)))
-        }
-    }
+    /// The default budget follows the free space, so only one that the user has set can exceed it.
+    private var bufferGrowth: Int { max(0, (configuration.queues.diskBytes ?? 0) - bufferedBytes) }
 
     /// A core node of a cluster also holds copies: on average, its own files times `copies`.
     private var archiveGrowth: Int? {

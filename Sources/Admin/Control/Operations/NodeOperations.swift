@@ -33,6 +33,8 @@ package enum NodeOperations {
         package var rulesPartial: Bool
         /// Of the whole cluster, which the command line adds; nil in a node's own answer.
         package var health: HealthSummary?
+        /// The command line adds the cluster's large queues too.
+        package var queues: QueueList?
     }
 
     package struct Broker: ControlMessage {

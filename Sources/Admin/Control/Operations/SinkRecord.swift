@@ -38,6 +38,8 @@ package struct SinkRecord: ControlMessage {
     package var limitedBy: String?
     /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
     package var health: Health?
+    /// The large parts of its queue, which `actions show` adds.
+    package var queues: [QueueRecord]?
     /// The nodes whose counters the sums lack; nil if there is none.
     package var missingNodes: [String]?
 

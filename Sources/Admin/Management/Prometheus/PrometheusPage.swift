@@ -43,6 +43,8 @@ enum PrometheusPage: String, CaseIterable {
         writer.commonLabels = []
         if self == .own {
             writer.addHealth(try plane.run(HealthOperations.verdicts, HealthQuery(), as: .local("prometheus")))
+            let queues = try plane.gather(QueueOperations.here, Empty(), as: .local("prometheus"), on: [plane.nodeName])
+            for list in queues.values { writer.addQueues(list) }
             // A shard that does not answer leaves the gauge out, and the rest of the page in place.
             let counts = try plane.gather(
                 HealthOperations.subscribers, Empty(), as: .local("prometheus"), on: [plane.nodeName])
@@ -205,6 +207,35 @@ private struct MetricWriter {
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)
         for reason in ["expired", "over_limit", "over_rule_limit", "unstored"] {
             add("dead_letters.dropped", .counter, report.deadLetters[reason] ?? 0, [("reason", reason)])
+        }
+    }
+
+    mutating func addQueues(_ list: QueueList) {
+        for budget in list.budgets {
+            if let bytes = budget.freeBytes { add("queues.free_bytes", .gauge, bytes) }
+            if let rows = budget.freeRows { add("queues.free_rows", .gauge, rows) }
+        }
+        if let sessions = list.sessions {
+            add("queues.sessions", .gauge, sessions.count)
+            add("queues.session_messages", .gauge, sessions.messages)
+        }
+        // The fullest session and the fullest broadcast stand for the others, without their names.
+        var seen: Set<QueueRecord.Kind> = []
+        for queue in list.queues {
+            guard !queue.isOfSessions || seen.insert(queue.kind).inserted else { continue }
+            let labels = [
+                ("kind", queue.kind.rawValue), ("id", queue.isOfSessions ? "fullest" : queue.id),
+                ("scope", queue.node == nil ? "cluster" : "node"),
+            ]
+            for (key, value) in [
+                ("rows", Double(queue.rows)), ("dead_letters", Double(queue.deadLetters)),
+                ("bytes", Double(queue.bytes)), ("capacity_bytes", queue.capacityBytes.map { Double($0) }),
+                ("oldest_age_seconds", queue.oldestAgeMs.map { Double($0) / 1000 }),
+                ("growth_bytes_per_second", queue.growthBytesPerSecond),
+                ("full_in_seconds", queue.fullInMs.map { Double($0) / 1000 }),
+            ] {
+                if let value { add("queue.\(key)", .gauge, number: value, labels) }
+            }
         }
     }
 

@@ -50,6 +50,9 @@ enum NodeRoutes {
         .get("/health_summary", "Count the rules, actions, listeners and subscribers in each state of health") {
             try $0.run(HealthOperations.summary, Empty())
         },
+        .get("/queues", "List the large queues, with the time until each is full") {
+            try $0.run(QueueOperations.list, Empty())
+        },
         .raw(.get, "/load_rebalance/availability_check", "200 if the node accepts clients, otherwise 503", .anyone) {
             ProbePages.readiness($0.plane)
         }.with(\.contentType, "text/plain"),

@@ -4,6 +4,9 @@ extension Alarms {
     /// A declaration that gives only a cause is reported through the action's queue, which adds the subject and the
     /// details with ``Problem/init(_:ofAction:cause:next:)``.
     package struct Actions: Sendable {
+        package static let raiseCapacity =
+            "raise queues.disk_budget, queues.memory_budget or a buffer.max_bytes that is set"
+
         package let rowsRefused = AlarmType<String>(
             "rows_refused", .critical, .actions, about: .action,
             title: ("A receiver refuses every row", "接收方拒绝了所有记录"),
@@ -18,6 +21,52 @@ extension Alarms {
             Wording(cause: "every row is refused (last answer: \(lastAnswer))")
         }
 
+        /// A rule's own dead letters have the subject `rule:<id>`, here and in ``queueHalfFull`` and ``deadLetters``.
+        package let queueFull = AlarmType<(id: String, size: String, hasDeadLetters: Bool)>(
+            "queue_full", .critical, .actions, about: .action,
+            title: ("A full queue refuses messages", "队列已满，消息被拒绝"),
+            meaning: (
+                "An action's queue, or the dead letters of `rule:<id>`, are [at their capacity](monitoring.md#queues). "
+                    + "QoS 1 and 2 messages for the rule are refused, and the rows of QoS 0 messages are dropped.",
+                "队列已满：该规则的 QoS 1 和 2 消息会被拒绝，QoS 0 消息的记录会被丢弃。请恢复接收方、重放或清除死信，或调大预算。"
+            )
+        ) {
+            let cure = $0.hasDeadLetters ? "Replay or purge its dead letters" : "Fix or speed up the receiver"
+            return Wording(
+                subject: $0.id,
+                cause: "the queue of \($0.id) is full at \($0.size), so QoS 1 and 2 messages for its rules are refused",
+                next: "\(cure), or \(raiseCapacity): sluice ctl queues list")
+        }
+
+        package let queueHalfFull = AlarmType<(id: String, figures: String)>(
+            "queue_half_full", .warning, .disk, about: .action,
+            title: ("A queue is half full", "队列已用过半"),
+            meaning: (
+                "An action's queue, or the dead letters of `rule:<id>`, have passed half of their "
+                    + "[capacity](monitoring.md#queues). The alarm ends below two fifths.",
+                "队列已超过其容量的一半。请在写满之前恢复接收方、重放或清除死信，或调大预算。"
+            ),
+            remedy: "Fix the receiver, replay or purge the dead letters, or \(raiseCapacity): sluice ctl queues list"
+        ) {
+            Wording(subject: $0.id, cause: "the queue of \($0.id) has passed half of its capacity: \($0.figures)")
+        }
+
+        package let deadLetters = AlarmType<(id: String, count: Int)>(
+            "dead_letters", .warning, .actions, about: .action,
+            title: ("Dead letters are waiting", "有死信等待处理"),
+            meaning: (
+                "An action, or `rule:<id>`, has [dead letters](../reference/sinks.md#dead-letters). "
+                    + "The alarm lasts until they are replayed or purged.",
+                "死信会一直保留并占用队列的容量。请排除原因后重放死信，或将其清除。"
+            )
+        ) {
+            Wording(
+                subject: $0.id, details: ["count": .integer($0.count)],
+                cause: "\($0.id) has \($0.count.counting("dead letter"))",
+                next:
+                    "Fix the cause and replay them, or purge them: sluice ctl dlq show --all-nodes --action '\($0.id)'")
+        }
+
         package let publishersHeld = AlarmType<String?>(
             "publishers_held", .problem, .actions, about: .action,
             title: ("A full buffer is pausing publishers", "缓冲区已满，发布者被暂停"),
@@ -25,7 +74,7 @@ extension Alarms {
                 "A full buffer with `on_full: block` has paused publishers for five seconds.",
                 "动作的缓冲区已满，且设置了 on_full: block，发布者已被暂停。请恢复接收方，或调大缓冲区。"
             ),
-            remedy: "Fix or speed up the receiver, or raise buffer.max_bytes: sluice ctl actions list"
+            remedy: "Fix or speed up the receiver, or \(raiseCapacity): sluice ctl queues list"
         ) { outage in
             let reason = outage.map { " (\($0))" } ?? ""
             return Wording(cause: "the buffer is full: its publishers are paused until space is available\(reason)")
@@ -98,7 +147,7 @@ extension Alarms {
             ),
             quietMinutes: 10,
             remedy:
-                "Raise the limits in rules.dead_letters, or replay or purge the other dead letters: sluice ctl dlq list"
+                "Replay or purge the other dead letters, or raise a limit that rules.dead_letters sets: sluice ctl dlq list"
         ) {
             Wording(
                 details: [

@@ -61,6 +61,23 @@ extension Alarms {
                     + "until \($0.needed) bytes are free")
         }
 
+        package let sessionsHalfFull = AlarmType<(fullest: String, sessions: Int)>(
+            "session_queues_half_full", .warning, .disk,
+            title: ("Sessions' queues are half full", "会话队列已用过半"),
+            meaning: (
+                "The queue of a persistent session, or of all sessions of a filter, has passed half of its "
+                    + "[capacity](monitoring.md#queues). The alarm ends below two fifths.",
+                "有持久会话的队列已超过其容量的一半，写满后将丢弃最早的消息。请让客户端重新连接、删除其会话，或调大预算。"
+            ),
+            remedy: "Reconnect the clients or remove their sessions, or raise the budgets under queues or a "
+                + "mqtt.max_mqueue limit that is set: sluice ctl queues list"
+        ) {
+            Wording(
+                details: ["sessions": .integer($0.sessions)],
+                cause: "\($0.sessions.counting("session has", "sessions have")) queued messages, and a full queue "
+                    + "drops its oldest; the fullest is \($0.fullest)")
+        }
+
         package let unreadable = AlarmType<(file: String, reason: String)>(
             "storage_unreadable", .critical, .disk,
             title: ("The store cannot be read", "存储无法读取"),

@@ -54,6 +54,9 @@ package final class SessionState {
         status.isOnline ? max(min(Int(status.window), queue.count), queue.count(below: status.sentBelow)) : 0
     }
 
+    /// The filters through which messages are queued, as the client has them.
+    package var queueingFilters: some Sequence<[UInt8]> { subscriptions.lazy.filter { $0.value.qos > 0 }.map(\.key) }
+
     package var image: SessionImage {
         var image = header
         image.subscriptions = subscriptions.values.sorted { $0.filter.lexicographicallyPrecedes($1.filter) }

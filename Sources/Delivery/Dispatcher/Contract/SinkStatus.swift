@@ -36,8 +36,10 @@ package struct SinkStatus: Sendable {
     package internal(set) var lossCause: String?
     /// Since its last failure, it has been idle for long, or a test request has succeeded.
     package internal(set) var areFailuresOutdated = false
-    /// Its rows take at least half of `buffer.max_bytes`.
+    /// Its rows take at least half of its share of the budget, or of `buffer.max_bytes`.
     package internal(set) var isHalfFull = false
+    /// It is full, so QoS 1 and 2 messages for its rules are refused.
+    package internal(set) var isRefusing = false
     package internal(set) var problems: [QueueHealth.Problem] = []
     /// Its action was removed, or the node is stopping.
     package internal(set) var isDraining = false

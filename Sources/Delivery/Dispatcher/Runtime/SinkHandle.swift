@@ -214,6 +214,7 @@ package final class SinkHandle: Sendable {
         status.concurrencyLimit = report.concurrencyLimit
         status.lossCause = [report.lastLoss, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
         status.isHalfFull = roomForReplay <= 0
+        status.isRefusing = isFull
         status.isBatched = orders.version.settings.batch.isJoined
         status.isDraining = orders.mode != .running || orders.stopAt != nil
         status.isPaused = queue.isPaused

@@ -103,7 +103,7 @@ package struct LossMonitor {
         } else if holdProblem == nil, heldSince != 0, now >= heldSince + Self.holdDelay {
             holdProblem = QueueHealth.Problem(Alarms.actions.publishersHeld, reason, flag: "holding publishers")
             logger.warning(
-                "The action's buffer is full; its publishers are paused until space is available, and their pings are not answered.",
+                "The action's buffer is full; its publishers are paused until space is available.",
                 metadata: reason.map { ["sink.reason": "\($0)"] } ?? [:])
         }
     }

@@ -32,6 +32,12 @@ package struct DeadLetter: Sendable {
     /// What stands for the sink in the dead letters of a rule.
     package static func sink(ofRule id: String) -> String { "rule:" + id }
 
+    /// Reverses ``sink(ofRule:)``; nil for an action's id.
+    package static func rule(ofSink id: String) -> String? {
+        let prefix = sink(ofRule: "")
+        return id.hasPrefix(prefix) ? String(id.dropFirst(prefix.count)) : nil
+    }
+
     /// Whether it holds a message for its rule, and not a row for an action.
     package var isOfRule: Bool { sink == Self.sink(ofRule: ruleID) }
 

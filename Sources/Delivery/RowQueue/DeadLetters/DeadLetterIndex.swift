@@ -8,6 +8,8 @@ struct DeadLetterIndex {
     struct Tally {
         let owner: Owner
         var count = 0
+        /// Its first dead letter is the first of all that exist from this number on.
+        var first: UInt64 = 0
         /// Its part of the bytes of all dead letters is its part of the weights.
         var weight = 0.0
     }
@@ -31,6 +33,7 @@ struct DeadLetterIndex {
             tallies.append(Tally(owner: owner))
         }
         if runs.last?.tally != index { runs.append((position, index)) }
+        if tallies[index].count == 0 { tallies[index].first = position }
         tallies[index].count += 1
         tallies[index].weight += Double(letter.frame.count + letter.response.utf8.count)
         end = position + 1
@@ -51,6 +54,7 @@ struct DeadLetterIndex {
             return true
         }
         runs = remaining
+        for run in runs.reversed() { tallies[run.tally].first = run.first }
         for (index, count) in counts.enumerated() {
             tallies[index].weight *= Double(count) / Double(max(1, tallies[index].count))
             tallies[index].count = count

@@ -57,7 +57,7 @@ package final class DeadLetterQueue: Sendable {
         }
     }
 
-    private var sources: [DeadLetterSource] {
+    var sources: [DeadLetterSource] {
         [false, true].compactMap { isShared in
             contents(isShared).map { DeadLetterSource(logs.log(isShared: isShared), $0) }
         }
@@ -127,6 +127,29 @@ package final class DeadLetterQueue: Sendable {
             sizes[entry.action.id] = (sizes[entry.action.id] ?? .zero) + size
         }
         return sizes
+    }
+
+    /// Measures the stored dead letters of each rule and action. The bytes of an action's are an estimate.
+    func parts(in source: DeadLetterSource) throws(SinkFailure) -> [QueuePart] {
+        let isShared = source.log.isShared
+        let ofRules = source.ruleQueues.map {
+            QueuePart(
+                sink: $0.sink, isShared: isShared, deadLetters: $0.count, bytes: $0.bytes,
+                oldest: source.timeOfLetter(in: $0.id))
+        }
+        guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return ofRules }
+        let tallies = try indexes.withLock { indexes throws(SinkFailure) in
+            try self.tallies(in: source, &indexes, until: logs.runtime.now + 200, isExact: true)
+        }
+        let bytesPerWeight = Double(source.log.store.size(ofQueues: [id]).bytes) / tallies.reduce(0) { $0 + $1.weight }
+        return ofRules
+            + tallies.map { tally in
+                let entry = source.entry(key: tally.owner.key, sink: tally.owner.sink)
+                return QueuePart(
+                    sink: entry.map(source.contents.catalog.shownID) ?? tally.owner.sink, isShared: isShared,
+                    deadLetters: tally.count, bytes: Int(tally.weight * bytesPerWeight),
+                    oldest: source.timeOfLetter(in: id, from: tally.first))
+            }
     }
 
     /// Reads new dead letters until the deadline.

@@ -2,6 +2,7 @@ import Buffers
 import Control
 import JSONTree
 import Problems
+import RowQueue
 
 /// Makes a finding of each active alarm. ``Checks`` drops those whose cause is reported already, so that an alarm of a
 /// later version is never hidden.
@@ -21,6 +22,8 @@ enum AlarmChecks {
             } else if subject.map(actions.contains) == true {
                 // Every node raises an action's alarms.
                 nodes = []
+            } else if kind.subject == .action, let rule = subject.flatMap(DeadLetter.rule(ofSink:)) {
+                (subject, nodes) = (rule, [])
             } else if kind.subject == .certificateUser {
                 subject = alarm.details["file"]?.string
             }

@@ -8,7 +8,7 @@ enum Checks {
             ClusterChecks.findings,
             AccessChecks.findings, DriftChecks.findings, BuildChecks.findings,
             CertificateChecks.findings, ResourceChecks.findings, VerdictChecks.findings, LossChecks.findings,
-            AlarmChecks.findings,
+            AlarmChecks.findings, QueueChecks.findings,
         ]
         var kept: [Finding] = []
         for var finding in checks.flatMap({ $0(evidence) }) {

@@ -46,7 +46,7 @@ enum ResourceChecks {
                 .unknown, .disk, "disk_not_checked", on: [node], "The free space of \(directory) cannot be read.",
                 next: "Run: df -h \(directory.asShellWord)")
         }
-        let space = "The disk of \(directory) has \(size(free)) free"
+        let space = "The disk of \(directory) has \(free.asSize) free"
         let enlarge = "Free or add space, but delete nothing in the data directory: df -h \(directory.asShellWord)"
         // As the store decides it.
         if free < min(64 << 20, max(8 << 20, total / 32)) {
@@ -56,7 +56,7 @@ enum ResourceChecks {
                 next: enlarge)
         }
         if free < min(1 << 30, total / 20) {
-            return Finding(.warning, .disk, "disk_low", on: [node], space + " of \(size(total)).", next: enlarge)
+            return Finding(.warning, .disk, "disk_low", on: [node], space + " of \(total.asSize).", next: enlarge)
         }
         guard let archives = installation.archiveGrowth else {
             return Finding(
@@ -65,12 +65,12 @@ enum ResourceChecks {
                 next: "Run sluice doctor as the node's user, and check the disk.")
         }
         guard installation.bufferGrowth + archives > free else { return nil }
-        let parts = [("the actions' buffers", installation.bufferGrowth), ("the archives", archives)]
-            .filter { $0.1 > 0 }.map { "\($0.0) may grow by \(size($0.1))" }
+        let parts = [("the queues", installation.bufferGrowth), ("the archives", archives)]
+            .filter { $0.1 > 0 }.map { "\($0.0) may grow by \($0.1.asSize)" }
         return Finding(
             .warning, .disk, "disk_too_small", on: [node], "\(space), and \(parts.joined(separator: " and ")).",
-            next: "Add space, or lower buffer.max_bytes of the actions and retention.max_bytes of the archives; "
-                + "a lower limit drops what exceeds it.")
+            next: "Add space, or lower queues.disk_budget and retention.max_bytes of the archives; "
+                + "a lower retention deletes what exceeds it.")
     }
 
     private static func port(_ blocked: Evidence.BlockedAddress, on node: String) -> Finding {
@@ -96,11 +96,5 @@ enum ResourceChecks {
                 .unknown, .ports, "port_not_checked", about: key, on: [node], "This user may not listen on \(address).",
                 next: "Give the service AmbientCapabilities=CAP_NET_BIND_SERVICE, or set \(key) to a port above 1023.")
         }
-    }
-
-    private static func size(_ bytes: Int) -> String {
-        guard bytes >= 1 << 30 else { return "\(bytes >> 20) MB" }
-        let tenths = (bytes >> 20) * 10 / 1024
-        return "\(tenths / 10).\(tenths % 10) GB"
     }
 }

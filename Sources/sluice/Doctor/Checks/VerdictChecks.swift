@@ -42,14 +42,15 @@ enum VerdictChecks {
         let finding = Finding(
             severity, entry.area, health.reason, about: entry.id, on: health.nodes ?? [], "\(title): \(health.message)",
             next: health.next ?? "Send it one real request: sluice ctl actions test \(entry.id.asShellWord)")
-        return entry.kind == .listener ? finding : finding.explaining(["*:\(entry.id)"])
+        return entry.kind == .listener
+            ? finding : finding.explaining(["*:\(entry.id)", "\(Alarms.actions.deadLetters.name):\(entry.id)"])
     }
 
     private static func deadLetters(_ entry: HealthReport.Entry) -> Finding? {
         guard let count = entry.health.deadLetters else { return nil }
         let sink = entry.kind == .rule ? DeadLetter.sink(ofRule: entry.id) : entry.id
         return Finding(
-            .warning, entry.area, "dead_letters", about: entry.id,
+            .warning, entry.area, Alarms.actions.deadLetters.name, about: entry.id,
             "\(entry.kind.rawValue.capitalised) \(ShortForm.naming(entry.id)) has \(count.counting("dead letter")).",
             next: "Read them, and replay them once the cause is fixed: sluice ctl dlq show --action \(sink.asShellWord)"
         ).explaining(["\(Alarms.actions.rowsLost.name):\(entry.id)"])
@@ -62,13 +63,12 @@ enum VerdictChecks {
         let counts = Dictionary(
             evidence.activities.flatMap { $0.activity.deadLetters ?? [:] }.map { ($0.key, $0.value) },
             uniquingKeysWith: +)
-        let rulePrefix = DeadLetter.sink(ofRule: "")
         return counts.filter { $0.value > 0 && !present.contains($0.key) }.sorted { $0.key < $1.key }.map {
             sink, count in
-            let isRule = sink.hasPrefix(rulePrefix)
-            let id = String(sink.dropFirst(isRule ? rulePrefix.count : 0))
+            let rule = DeadLetter.rule(ofSink: sink)
+            let (isRule, id) = (rule != nil, rule ?? sink)
             return Finding(
-                .warning, isRule ? .rules : .actions, "dead_letters", about: id,
+                .warning, isRule ? .rules : .actions, Alarms.actions.deadLetters.name, about: id,
                 "The removed \(isRule ? "rule" : "action") \(ShortForm.naming(id)) has \(count.counting("dead letter")).",
                 next: "Define it again and replay them, or purge them: sluice ctl dlq show --action \(sink.asShellWord)"
             )

@@ -59,6 +59,7 @@ struct Evidence {
     var nodes: [DoctorFacts] = []
     var cluster: ClusterSummary?
     var health: HealthReport?
+    var queues: QueueList?
     /// The active ones, of all nodes that have answered.
     var alarms: [AlarmRecord] = []
     var gaps: [Gap] = []

@@ -61,7 +61,8 @@ struct EvidenceCollector: Sendable {
             BackgroundWork(seconds: seconds) { try client.gather(DoctorOperations.facts, .init(support: withSupport)) },
             BackgroundWork(seconds: seconds) { try client.gather(AlarmOperations.list, .init(activated: true)) },
             BackgroundWork(seconds: seconds) { try client.run(HealthOperations.verdicts, HealthQuery()) },
-            BackgroundWork(seconds: seconds) { try client.run(ClusterOperations.status, Empty()) }
+            BackgroundWork(seconds: seconds) { try client.run(ClusterOperations.status, Empty()) },
+            BackgroundWork(seconds: seconds) { try client.run(QueueOperations.list, Empty()) }
         )
         var failures: [(error: ControlError, areas: [Area])] = []
         func answer<Value>(_ request: BackgroundWork<Value>, covering areas: [Area]) -> Value? {
@@ -76,6 +77,7 @@ struct EvidenceCollector: Sendable {
             evidence.absence = Self.absence(dataDirectory, failures[0].error)
             return
         }
+        evidence.queues = answer(requests.4, covering: [.disk])
         // A variable of the node's process may have given it another name.
         let names = evidence.cluster?.nodes?.filter(\.isSelf).map(\.node) ?? evidence.cluster?.runningNodes
         evidence.localNode = names?.first ?? evidence.localNode

@@ -140,6 +140,7 @@ extension ActionFacts {
             if case .permanent = refusal { lossCause = refusal.reason }
         }
         isHalfFull = sink.isHalfFull
+        if sink.isRefusing { isRefusing = true }
         queued = SinkBacklog([sink]).rows
         isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0
         if sink.counters.inflight > 0, sink.oldestAge ?? .zero > .seconds(1) { awaitsResponse = true }

@@ -26,6 +26,8 @@ package struct ActionFacts: ControlMessage {
     package var queued = 0
     /// A buffer that has dropped rows counts as full until it is half empty.
     package var isHalfFull = false
+    /// True while its full queue refuses QoS 1 and 2 messages.
+    package var isRefusing: Bool?
     package var isRetrying = false
     /// What has kept the oldest row queued for longer than ``maxLag``.
     package var laggingBy: String?
@@ -172,12 +174,15 @@ private struct ActionVerdict {
 
     private func fullBuffer(_ node: ActionFacts) -> Health? {
         let isDropping = node.overflows.recentFailures > 0 && node.isHalfFull
-        guard isDropping || node.problems[Alarms.actions.publishersHeld.name] != nil else { return nil }
+        let isHolding = node.problems[Alarms.actions.publishersHeld.name] != nil
+        guard isDropping || isHolding || node.isRefusing == true else { return nil }
+        let effect =
+            node.isRefusing == true
+            ? "QoS 1 and 2 messages are refused" + (isDropping ? ", and other rows are dropped" : "")
+            : isDropping ? "rows are dropped" : "publishers are paused"
         return Health(
-            .bufferFull,
-            "The buffer is full, so " + (isDropping ? "rows are dropped" : "publishers are paused")
-                + (node.outage.map { ": \($0)." } ?? "."),
-            detail: node.outage, next: "Fix or speed up the receiver, or raise buffer.max_bytes: \(show)")
+            .bufferFull, "The buffer is full, so \(effect)" + (node.outage.map { ": \($0)." } ?? "."),
+            detail: node.outage, next: "Fix or speed up the receiver, or \(Alarms.Actions.raiseCapacity): \(show)")
     }
 
     private func problem(_ trend: Trend) -> Health? {
