@@ -34,6 +34,10 @@ final class History {
         workload.startWatchers()
         world.presence.addDevices()
         try grow()
+        if let budget = workload.budget {
+            try settle()
+            try budget.exhaust()
+        }
         for episode in 0..<Self.episodes {
             if episode == plan.pausedEpisode {
                 try settle()
@@ -77,6 +81,7 @@ final class History {
                 }
             }
         }
+        workload.budget?.scheduleChange()
         world.presence.addDevices()
         world.faults.schedule(witnesses: workload.witnesses)
         world.after(world.draw(0...6000), workload.addSubscriber)

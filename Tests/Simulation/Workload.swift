@@ -18,6 +18,8 @@ final class Workload {
     private let overload: Overload
     private let status: StatusAudit
     private let fitness: FitnessAudit
+    /// Nil in a history with the default budget.
+    let budget: BudgetAudit?
 
     init(in world: World) {
         self.world = world
@@ -60,6 +62,8 @@ final class Workload {
         status = StatusAudit(in: world)
         fitness = FitnessAudit(in: world)
         subscribers += workers + [overload.subscriber, statusSubscriber, absentSubscriber]
+        budget = world.limits.diskBudget == nil ? nil : BudgetAudit(in: world)
+        if let budget { subscribers.append(budget.subscriber) }
     }
 
     var witnesses: FaultInjector.Witnesses {
@@ -135,8 +139,10 @@ final class Workload {
         setPublishing(false)
         subscribers[1].isMobile = false
         absentSubscriber.stall = nil
+        budget?.stop()
         try world.wait(for: "the last acknowledgements") {
-            (publishers + overload.publishers + [storedPublisher]).allSatisfy(\.isIdle) && retained.writer.isIdle
+            (publishers + overload.publishers + [storedPublisher] + (budget?.publishers ?? [])).allSatisfy(\.isIdle)
+                && retained.writer.isIdle
         }
         try finishSubscribers()
         try world.outages.finish()

@@ -13,9 +13,9 @@ final class World {
     let bandwidth: Int
     /// `cluster.snapshot_after`.
     let snapshotKilobytes: Int
-    /// A scenario may set it before its nodes start.
+    /// A scenario may set this and ``limits`` before its nodes start.
     var durability: Durability
-    let limits: Limits
+    var limits: Limits
     let usesDiscovery: Bool
     let senderPlan: SenderPlan
     /// Only those run that the operator starts.
@@ -33,6 +33,8 @@ final class World {
     var clients: [SimulatedClient] = []
     /// The rows that the webhooks of a scenario have received; nil in a history, whose audits get them.
     var scriptedRows: [(id: String, body: String)]?
+    /// In a scenario, the only rule whose webhook fails while the receiver is down; nil for all rules.
+    var failingRule: String?
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
     /// The first warnings and errors that the nodes have logged, each with its node's name.
@@ -58,7 +60,7 @@ final class World {
         snapshotKilobytes = [4, 64, 1024][Int(random.next() % 3)]
         durability = random.next() % 2 == 0 ? .process : .fsync
         usesDiscovery = random.next() % 3 == 0
-        limits = Limits(using: &random)
+        limits = Limits(seed: seed, using: &random)
         senderPlan = SenderPlan(seed: seed)
         self.random = random
         network.bytesPerMillisecond = bandwidth

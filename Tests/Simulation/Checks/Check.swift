@@ -84,6 +84,8 @@ enum Check: String, CaseIterable {
     // Bounds and progress.
     case boundExceeded = "bound-exceeded"
     case droppedBelowBound = "dropped-below-bound"
+    /// Without a fault, a message was refused although its action's queue was far below its share of the budget.
+    case refusedBelowShare = "refused-below-share"
     case dropNotCounted = "drop-not-counted"
     /// A slow client or receiver stopped the others.
     case slowStopsOthers = "slow-stops-others"

@@ -14,9 +14,15 @@ struct Limits {
     let queueMessages: Int
     /// Of the action that the ``Overload`` fills. The others block, so that none of their rows may be dropped.
     let fullPolicy: FullPolicy
+    /// The bytes of `queues.disk_budget`; nil for the default, which no history reaches.
+    var diskBudget: Int?
 
-    init(using random: inout some RandomNumberGenerator) {
-        queueMessages = [40, 150, 150, 1000].randomElement(using: &random) ?? 0
+    /// The seed alone decides on a budget, so that the other histories keep their draws.
+    init(seed: UInt64, using random: inout some RandomNumberGenerator) {
+        let drawn = [40, 150, 150, 1000].randomElement(using: &random) ?? 0
+        diskBudget = seed % 8 == 5 ? BudgetAudit.bytes : nil
+        // A session must reach its share before its count.
+        queueMessages = diskBudget == nil ? drawn : 1000
         fullPolicy = FullPolicy.allCases.randomElement(using: &random) ?? .block
     }
 
@@ -28,6 +34,7 @@ struct Limits {
         """
         mqtt: {max_mqueue_len: \(queueMessages), max_inflight: \(Self.inflight)}
         delayed: {max_delayed_messages: \(Self.delayedMessages)}
+        \(diskBudget.map { "queues: {disk_budget: \($0)}" } ?? "")
         """
     }
 }

@@ -10,4 +10,6 @@ enum Situation: String, CaseIterable {
     case connectionEndedWithNode = "connection-ended-with-node"
     /// A clean subscriber got another node's message seconds after its acknowledgement.
     case messageOutlastedOutage = "message-outlasted-outage"
+    /// An action's queue and a session's queue were at their shares of the budget.
+    case exhaustedBudget = "exhausted-budget"
 }

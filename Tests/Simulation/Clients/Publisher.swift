@@ -80,7 +80,9 @@ final class Publisher: SimulatedClient {
             return world.report(.protocolError, "\(id) got an acknowledgement of nothing")
         }
         let flow = flows[index]
-        if !answer.reason.isError {
+        if answer.reason.isError {
+            flow.stream.onRefusal(flow.stream.messages[flow.number])
+        } else {
             acknowledgedAt = world.now
             flow.stream.noteAcknowledgement(of: flow.number, by: node)
         }
@@ -96,7 +98,8 @@ final class Publisher: SimulatedClient {
         send(
             .publish(
                 PublishPacket(
-                    topic: flow.stream.publishedTopic, payload: Array("\(flow.number)".utf8), qos: flow.stream.qos,
+                    topic: flow.stream.publishedTopic, payload: flow.stream.payload(of: flow.number),
+                    qos: flow.stream.qos,
                     isDuplicate: isDuplicate, packetIdentifier: flow.identifier)))
     }
 }

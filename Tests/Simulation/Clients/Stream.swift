@@ -34,17 +34,21 @@ final class Stream {
     let topic: String
     let qos: QoS
     let path: Path
+    /// Leading zeros make each payload at least this long.
+    let payloadBytes: Int
     /// By number.
     private(set) var messages: [Message] = []
     /// In the order of their arrival.
     private(set) var acknowledgements: [Acknowledgement] = []
     var onAcknowledgement: (Acknowledgement) -> Void = { _ in }
+    var onRefusal: (Message) -> Void = { _ in }
     private var transmissionTimes: [Int64] = []
 
-    init(_ topic: String, qos: QoS, path: Path = .direct) {
+    init(_ topic: String, qos: QoS, path: Path = .direct, payloadBytes: Int = 0) {
         self.topic = topic
         self.qos = qos
         self.path = path
+        self.payloadBytes = payloadBytes
     }
 
     var count: Int { messages.count }
@@ -70,9 +74,14 @@ final class Stream {
         return count
     }
 
+    func payload(of number: Int) -> [UInt8] {
+        let digits = Array("\(number)".utf8)
+        return repeatElement(UInt8(ascii: "0"), count: max(0, payloadBytes - digits.count)) + digits
+    }
+
     /// The number in a payload, if that message has been sent.
     func number(in payload: [UInt8]) -> Int? {
-        Int(String(decoding: payload, as: UTF8.self)).flatMap { $0 >= 0 && $0 < count ? $0 : nil }
+        Int(String(decoding: payload.suffix(20), as: UTF8.self)).flatMap { $0 >= 0 && $0 < count ? $0 : nil }
     }
 
     /// - Parameter number: ``count`` for a new message.

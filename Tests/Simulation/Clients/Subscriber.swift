@@ -15,6 +15,8 @@ class Subscriber: SimulatedClient {
     var stall: Stall? {
         didSet { stallChanged(from: oldValue) }
     }
+    /// Its queue must hold this many messages before it drops one.
+    lazy var capacity = world.limits.queueMessages - world.limits.readAhead
     private(set) var isSubscribed = false
     private let filter: String
     private let isShared: Bool
@@ -108,7 +110,7 @@ class Subscriber: SimulatedClient {
         let queued = accounts.reduce(0) {
             $0 + ($1.stream.qos == .atMostOnce ? 0 : $1.stream.transmissions(since: message.sentAt))
         }
-        guard queued >= world.limits.queueMessages - world.limits.readAhead else { return }
+        guard queued >= capacity else { return }
         let period = min(position, message.sentAt)...(message.acknowledgement?.at ?? world.now)
         for account in accounts where account.overflows.last != period { account.overflows.append(period) }
     }

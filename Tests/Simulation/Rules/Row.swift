@@ -18,6 +18,8 @@ struct Row: Hashable, CustomStringConvertible {
     }
 
     var receiver: Int {
+        if topic.hasPrefix(RuleBook.downPrefix) { return RuleBook.downReceiver }
+        if topic == RuleBook.upTopic { return RuleBook.upReceiver }
         guard topic == RuleBook.burstTopic else { return number % RuleBook.receivers }
         return number % 2 == 0 ? RuleBook.slowReceiver : RuleBook.healthyReceiver
     }

@@ -19,6 +19,12 @@ final class RowAudit {
     var pausedReceiver: Int?
     let streams = [Stream("rows/1", qos: .atLeastOnce), Stream("rows/2", qos: .exactlyOnce)]
     let burst = Stream(RuleBook.burstTopic, qos: .atLeastOnce)
+    /// Whether the receiver of ``downStreams`` is down.
+    var isInLongOutage = false
+    let downStreams = [
+        Stream(RuleBook.downPrefix + "1", qos: .atLeastOnce), Stream(RuleBook.downPrefix + "2", qos: .exactlyOnce),
+    ]
+    let upStream = Stream(RuleBook.upTopic, qos: .atLeastOnce)
     let deadLetters: DeadLetterAudit
     let qos0: QoS0RowAudit
     let senders: SenderAudit
@@ -45,14 +51,16 @@ final class RowAudit {
         deadLetters = DeadLetterAudit(in: world)
         qos0 = QoS0RowAudit(in: world)
         senders = SenderAudit(in: world)
-        for stream in streams + [burst] {
+        for stream in allStreams {
             stream.onAcknowledgement = { [unowned self, topic = stream.topic] in
                 noteAcknowledgement(of: Row(topic: topic, number: $0.number), by: $0.node)
             }
         }
     }
 
-    private func stream(of row: Row) -> Stream { streams.first { $0.topic == row.topic } ?? burst }
+    private var allStreams: [Stream] { streams + downStreams + [upStream, burst] }
+
+    private func stream(of row: Row) -> Stream { allStreams.first { $0.topic == row.topic } ?? burst }
 
     // MARK: Rules and publishers
 
@@ -71,7 +79,7 @@ final class RowAudit {
         guard books(since: row).allSatisfy({ $0.isEnabled(receiver) }) else { return waitingSince[receiver] = nil }
         owed.append(row)
         order.noteAcknowledgement(of: row, by: node, stream: stream(of: row), mayBeDropped: mayBeDropped(row))
-        guard row.topic != burst.topic else { return }
+        guard receiver < RuleBook.receivers else { return }
         guard receiver != pausedReceiver else { return waitingSince[receiver] = nil }
         let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)
         waitingSince[receiver] = since
@@ -125,10 +133,20 @@ final class RowAudit {
     }
 
     private func outage(of receiver: Int) -> Outage? {
-        receiver == RuleBook.slowReceiver ? slowReceiver : receiver == RuleBook.healthyReceiver ? nil : outage
+        switch receiver {
+        case RuleBook.slowReceiver: slowReceiver
+        case RuleBook.downReceiver: isInLongOutage ? .unavailable : nil
+        case RuleBook.healthyReceiver, RuleBook.upReceiver: nil
+        default: outage
+        }
     }
 
     func lastRequest(to receiver: Int) -> Int64 { lastRequests[receiver] ?? 0 }
+
+    /// The acknowledged rows that have not reached that receiver.
+    func backlog(of receiver: Int) -> Int {
+        owed.count { $0.receiver == receiver && !order.hasArrived($0) && !abandoned.contains($0) }
+    }
 
     // MARK: Bursts
 
@@ -173,7 +191,7 @@ final class RowAudit {
             owed.filter { !order.hasArrived($0) && order.holder(of: $0) === node })
         guard world.voters.count < 2 else { return }
         // A QoS 2 message gives its row where it arrives first, even if another node acknowledges it later.
-        for stream in streams where stream.qos == .exactlyOnce {
+        for stream in allStreams where stream.qos == .exactlyOnce {
             for (number, message) in stream.messages.enumerated()
             where message.acknowledgement == nil && message.firstNode === node {
                 abandoned.insert(Row(topic: stream.topic, number: number))

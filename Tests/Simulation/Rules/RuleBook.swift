@@ -28,6 +28,11 @@ struct RuleBook: Equatable {
     static let healthyReceiver = 7
     static let slowReceiver = 8
     static let burstTopic = "burst/rows"
+    /// The ``BudgetAudit`` has a receiver that is down for long, and one that stays up.
+    static let downReceiver = 10
+    static let upReceiver = 11
+    static let downPrefix = "budget/down/"
+    static let upTopic = "budget/up"
     /// Of each body for the slow receiver.
     static let paddingBytes = 3000
     /// An upper estimate of what such a row takes in a buffer.
@@ -40,6 +45,7 @@ struct RuleBook: Equatable {
     var state = StateRules()
     var fullPolicy = Limits.FullPolicy.block
     var burstSending = Sending()
+    var hasBudgetRules = false
 
     /// Nil for the receiver of a webhook that is not edited.
     func webhook(for receiver: Int) -> Webhook? { webhooks.first { $0.receiver == receiver } }
@@ -75,8 +81,23 @@ struct RuleBook: Equatable {
           drops:
             sql: \(OutageAudit.sql)
             actions: [\(eventAction(body: OutageAudit.body, buffer: "mode: memory"))]
-        \(state.text)
+        \(budgetRules)\(state.text)
         """
+    }
+
+    /// The webhooks of these rules have the default limits.
+    private var budgetRules: String {
+        guard hasBudgetRules else { return "" }
+        let padding = " " + String(repeating: "x", count: BudgetAudit.itemBytes)
+        return [(Self.downReceiver, Self.downPrefix + "+"), (Self.upReceiver, Self.upTopic)].map { receiver, filter in
+            let webhook = Webhook(receiver: receiver, isNamed: true, sending: burstSending)
+            return """
+                  budget\(receiver):
+                    sql: SELECT topic, int(payload) AS number, number mod \(Self.lanes) AS lane FROM "\(filter)"
+                    actions: [\(text(of: webhook, when: "number >= 0", padding: padding, buffer: "replicate: \(policy)"))]
+
+                """
+        }.joined()
     }
 
     private func buffer(onFull: Limits.FullPolicy = .block) -> String {

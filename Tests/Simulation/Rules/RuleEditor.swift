@@ -14,6 +14,7 @@ final class RuleEditor {
         var book = RuleBook()
         book.policy = world.chance(oneIn: 2) ? "always" : "auto"
         book.fullPolicy = world.limits.fullPolicy
+        book.hasBudgetRules = world.limits.diskBudget != nil
         book.burstSending = world.senderPlan.bursts
         book.state = StateRules(drawnIn: world)
         book.webhooks = [webhook(for: 0), webhook(for: 1)]

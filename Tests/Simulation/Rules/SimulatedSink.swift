@@ -26,7 +26,7 @@ final class SimulatedSink: Sink {
         self.node = node
         let nothing = Bytes(start: nil, count: 0)
         guard case .request(let request) = renderer.preview(target: nothing, headers: nothing, body: nothing),
-            let receiver = request.url.first(where: \.isNumber)?.wholeNumberValue,
+            let receiver = Int(request.url.drop { !$0.isNumber }.prefix(while: \.isNumber)),
             let version = request.headers.first(where: { $0.name == "x-version" }).flatMap({ Int($0.value) })
         else { preconditionFailure("The rule book names both.") }
         self.receiver = receiver
@@ -40,7 +40,9 @@ final class SimulatedSink: Sink {
         let frames = (0..<batch.count).map { batch[$0] }
         let latency: Int64 = world.draw(5...30)
         var verdict = Verdict.delivered
-        if world.scriptedRows != nil, world.rows.isUnavailable {
+        if world.scriptedRows != nil, world.rows.isUnavailable,
+            frames[0].body.starts(with: (world.failingRule ?? "").utf8)
+        {
             verdict = .retryable(reason: "unavailable")
         } else if world.scriptedRows != nil {
             world.scriptedRows? += frames.map { ($0.id.text, String(decoding: $0.body, as: UTF8.self)) }

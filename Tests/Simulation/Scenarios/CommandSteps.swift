@@ -17,7 +17,7 @@ import JSONTree
 ///     presence a [POLICY]             applies such a rule for the connection events, with this `buffer.replicate`
 ///     events                          has each client's ``ConnectionEvent/word``s as `deliveries.ID`, and with the repeated
 ///                                     delivery ids as `requests.ID`
-///     receiver down|up                whether the webhooks' requests fail and are retried
+///     receiver down|up [NAME]         whether the webhooks' requests fail and are retried, or only those of that rule
 ///     join b a | leave b              begins the command on b; the script goes on meanwhile
 ///     remove c by a                   the same for `force-leave`
 ///     said b done|refused             how the last command that was begun on the node must have ended
@@ -46,7 +46,9 @@ final class CommandSteps {
             let policy = words.count == 2 ? words[1] : "auto"
             return try apply("presence", sql: ConnectionEvent.sql, policy: policy, on: node(0))
         case ("events", 0): return ["deliveries": Self.events(in: deliveries), "requests": Self.events(in: requests)]
-        case ("receiver", 1) where ["down", "up"].contains(words[0]): world.rows.isUnavailable = words[0] == "down"
+        case ("receiver", 1...2) where ["down", "up"].contains(words[0]):
+            world.rows.isUnavailable = words[0] == "down"
+            world.failingRule = words.dropFirst().first
         case ("join", 2): try begin(ClusterOperations.join, .init(node: node(1).name), on: node(0))
         case ("leave", 1): try begin(ClusterOperations.leave, .init(), on: node(0))
         case ("remove", 3): try begin(ClusterOperations.forceLeave, .init(node: node(0).name), on: node(2))

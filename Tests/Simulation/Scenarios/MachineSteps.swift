@@ -11,6 +11,7 @@ import Storage
 ///     spare-cores d | spare-replicants s      only declares them
 ///     configure autoclean: 1m         sets a key of the `cluster` section on all nodes, for their next starts
 ///     durability process              sets it on all nodes, for their next starts; otherwise the seed chooses
+///     disk-budget BYTES               sets `queues.disk_budget` on all nodes, for their next starts
 ///     start a b                       returns when their starts have ended, with the time as `took`
 ///     listeners a                     has the result `open` or `closed`
 ///     metric a NAME                   has the counter's value as its result
@@ -65,6 +66,7 @@ struct MachineSteps {
                 throw world.scriptError("\(words[0]) is not a durability")
             }
             world.durability = durability
+        case ("disk-budget", 1): world.limits.diskBudget = try world.number(words[0])
         case ("configure", 2...):
             for node in world.nodes {
                 node.clusterKeys.removeAll { $0.hasPrefix(words[0]) }

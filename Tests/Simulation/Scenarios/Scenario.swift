@@ -20,6 +20,7 @@ final class Scenario {
         self.steps = steps
         let machines = steps.map(\.words).flatMap(MachineSteps.machines)
         world = World(seed: seed, machines: machines, isTracing: isTracing)
+        world.limits.diskBudget = nil
         commands = CommandSteps(in: world)
         cluster = ClusterSteps(in: world)
         clients = ClientSteps(in: world)
