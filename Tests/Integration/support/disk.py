@@ -39,6 +39,15 @@ def lasting_disk(folder):
         yield wrapper, Path(f"/proc/{pid}/root{folder}/filler")
 
 
+@contextlib.contextmanager
+def own_disk(node, megabytes: int):
+    """Gives a node that has not started a file system of that size for its data, which outlives its restarts."""
+    node.data.mkdir()
+    with namespaces("--mount", f"mount -t tmpfs -o size={megabytes}m none {node.data}") as (node.wrapper, pid):
+        node.data = Path(f"/proc/{pid}/root{node.data}")
+        yield node
+
+
 def fill(filler) -> None:
     try:
         with open(filler, "wb", buffering=0) as file:
