@@ -16,7 +16,6 @@ actions:
       order: client                         # messages of one device stay in order; devices do not wait for each other
       retry: {initial: 500ms, max: 5s}
       circuit_breaker: {open_for: 5s}       # how long it rests at most after many failures
-      buffer: {max_bytes: 64MB, on_full: drop_oldest}
 
 rules:
   hot-temperature:

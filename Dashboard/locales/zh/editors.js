@@ -8,6 +8,8 @@ export default {
     "记录在磁盘上排队，并一直重试到投递成功。如果接收方拒绝，它会成为死信。",
   "A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.":
     "记录在磁盘上排队并重试，最长 {age}。超时或被接收方拒绝的记录会成为死信。",
+  "A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it.":
+    "记录在磁盘上排队并重试，直到送达。被接收方拒绝的记录会成为死信。",
   "A signature proves to the receiver that a request comes from this broker.": "签名可向接收方证明请求来自此 Broker。",
   Action: "动作",
   Active: "当前版本",

@@ -20,7 +20,7 @@ extension Alarms {
             title: ("Persistent sessions are refused", "持久会话被拒绝"),
             meaning: (
                 "For five seconds, the core nodes have been unable to store sessions, so [persistent sessions are "
-                    + "refused](durability.md#without-a-quorum).",
+                    + "refused](outages.md#without-a-quorum).",
                 "会话日志没有 Leader，持久会话及其消息会被拒绝。请启动已宕机的核心节点。"
             )
         ) { node in

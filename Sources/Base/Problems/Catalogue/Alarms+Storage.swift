@@ -50,7 +50,7 @@ extension Alarms {
             "disk_full", .critical, .disk,
             title: ("The disk is full", "磁盘已满"),
             meaning: (
-                "The disk is nearly full, so [messages that must be stored are refused](durability.md#a-full-disk).",
+                "The disk is nearly full, so [messages that must be stored are refused](outages.md#a-full-disk).",
                 "磁盘即将写满，需要持久化的消息会被拒绝。请释放磁盘空间。"
             ),
             remedy: "Free or add space, but delete nothing in the data directory."
