@@ -9,4 +9,7 @@ enum Allocator {
         // The ratio that glibc itself keeps. Its default of 128 KB would shrink and grow the heap for each large message.
         mallopt(M_TRIM_THRESHOLD, 2 * threshold)
     }
+
+    /// By itself, glibc shrinks a heap only from its end, which one block in use prevents.
+    @Sendable static func returnFreePages() { malloc_trim(0) }
 }

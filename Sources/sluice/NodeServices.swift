@@ -41,6 +41,28 @@ struct HangUpService: Service {
     }
 }
 
+/// Returns a backlog's memory to the system once the backlog has stopped shrinking. That takes the allocator's locks for
+/// some milliseconds, so it is not done at intervals.
+struct MemoryReturnService: Service {
+    private static let minDrainedBytes = 8 << 20
+
+    let backlogBytes: @Sendable () -> Int
+
+    func run() async throws {
+        await cancelWhenGracefulShutdown {
+            var (peak, previous) = (0, 0)
+            // The sleep fails only when it is cancelled.
+            while (try? await Task.sleep(for: .seconds(1))) != nil {
+                let bytes = backlogBytes()
+                peak = max(peak, bytes)
+                guard bytes >= exchange(&previous, with: bytes), peak - bytes >= Self.minDrainedBytes else { continue }
+                peak = bytes
+                await runOnNewThread("trim", Allocator.returnFreePages)
+            }
+        }
+    }
+}
+
 private func runOnNewThread(_ name: String, _ body: @escaping @Sendable () -> Void) async {
     await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
         let work: @Sendable () -> Void = {

@@ -289,6 +289,7 @@ struct RunningNode {
                                 node.reloadCertificates()
                                 linkCertificate?.reload()
                             })),
+                    .init(service: MemoryReturnService { node.backlogBytes }),
                 ], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
         try await group.run()
     }

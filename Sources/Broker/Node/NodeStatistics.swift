@@ -25,6 +25,11 @@ extension BrokerNode {
         }
     }
 
+    /// A measure of all backlogs, on disk and in memory. An action's stored rows count twice.
+    package var backlogBytes: Int {
+        core.queues.budget.usage.reduce(core.queues.budget.storedBytes + WaitingMemory.bytes) { $0 + $1.bytes }
+    }
+
     /// [EMQX: stats]
     var gauges: [(name: String, value: Int)] {
         let counts = router.counts

@@ -101,7 +101,12 @@ struct QueueEntries {
         assert(hollow >= 0 && (head == pages.count) == (count == 0), "The counts agree with the pages.")
         // A scan of all pages is amortised over as many that have become empty.
         guard head + hollow > pages.count / 2 else { return }
-        if count == 0 { pages = [] } else { pages.removeAll { $0.isEmpty } }
+        // A new array frees the room of a drained backlog.
+        if count == 0 || pages.count > 1024 {
+            pages = pages.filter { !$0.isEmpty }
+        } else {
+            pages.removeAll { $0.isEmpty }
+        }
         (head, hollow) = (0, 0)
     }
 

@@ -5,6 +5,8 @@ import DequeModule
 package struct SessionQueue {
     private var entries: Deque<QueueEntry> = []
     package private(set) var bytes = 0
+    /// The most entries since the deque was last shrunk.
+    private var peak = 0
 
     package var count: Int { entries.count }
     package var isEmpty: Bool { entries.isEmpty }
@@ -37,9 +39,11 @@ package struct SessionQueue {
         let indices = count(below: positions.lowerBound)..<count(below: positions.upperBound)
         guard !indices.isEmpty else { return false }
         for index in indices { bytes -= entries[index].note.size }
+        peak = max(peak, entries.count)
         entries.removeSubrange(indices)
         assert(entries.isEmpty ? bytes == 0 : bytes >= 0, "A queue's size is that of its messages.")
-        if entries.isEmpty, indices.count > 256 { entries = [] }
+        // A deque never shrinks by itself, and a queue with traffic may never be empty.
+        if peak > 256, entries.count < peak / 8 { (entries, peak) = (Deque(entries[...]), 0) }
         return true
     }
 }

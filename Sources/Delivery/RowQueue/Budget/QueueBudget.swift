@@ -36,6 +36,11 @@ package final class QueueBudget: Sendable {
     /// The actions that have rows or dead letters, and the rules that have dead letters.
     package var usage: [QueueUsage] { state.withLock { $0.usage } }
 
+    /// The size of the queues in this node's stores.
+    package var storedBytes: Int {
+        [logs.local.store, logs.shared.store].reduce(0) { $0 + ($1.withStore(\.usage)?.queueBytes ?? 0) }
+    }
+
     var report: BudgetReport { state.withLock { $0.report } }
 
     /// - Parameter peers: the other nodes' reports.
