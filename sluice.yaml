@@ -24,7 +24,6 @@ listeners:
 # mqtt:
 #   max_packet_size: 1MB
 #   max_inflight: 128             # unacknowledged messages towards one client
-#   max_mqueue_len: 10000         # messages that wait for one session
 #   session_expiry_interval: 30d  # for MQTT 3 clients that keep their session
 
 dashboard:

@@ -35,7 +35,7 @@ struct BrokerConfigurationTests {
         #expect(configuration.mqtt.idleTimeout == 10_000)
         #expect(configuration.mqtt.maxPacketSize == 1 << 20)
         #expect(configuration.mqtt.maxInflight == 128)
-        #expect(configuration.mqtt.queueLimits.messages == 10_000)
+        #expect(configuration.mqtt.queueLimits.messages == .max && configuration.mqtt.queueLimits.bytes == .max)
         #expect(configuration.mqtt.serverKeepAlive == nil)
         #expect(configuration.mqtt.sharedStrategy == .roundRobin)
         #expect(configuration.mqtt.retainedLimit == 1_000_000)

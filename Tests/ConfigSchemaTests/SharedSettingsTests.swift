@@ -32,7 +32,7 @@ import Testing
         let active = started.adoptingLiveKeys(of: try #require(load("{}\n", shared).configuration))
         #expect(active.mqtt.maxInflight == 7 && active.report.json("mqtt.max_inflight") == "7")
         #expect(active.mqtt.keepAliveMultiplier == 4 && active.mqtt.retainedPayloadLimit == 9)
-        #expect(active.mqtt.queueLimits.messages == 10_000)
+        #expect(active.mqtt.queueLimits.messages == .max)
         #expect(active.mqtt.sharedStrategy == .roundRobin)
         #expect(active.log.level == .warning)
     }

@@ -12,6 +12,8 @@ package struct SubscriberFacts: Sendable {
     /// Of the queued messages that are in memory.
     package var queuedBytes = 0
     package var limits: QueueLimits
+    /// Its queue in memory is at 80% or more of its share.
+    package var isNearMemoryShare = false
     /// Why it has recently dropped a message.
     package var loss: LossCause?
     /// Its latest denied message, while all of its messages are denied.
@@ -24,6 +26,8 @@ package struct SubscriberFacts: Sendable {
         inflight = session.inflight.count
         queued = session.queue.count + (session.registration?.queuedCount ?? 0)
         queuedBytes = session.queue.bytes
+        isNearMemoryShare = WaitingMemory.exceedsShare(
+            session.queue.weight, of: shard.context.settings.totalQueueBytes, percent: 80)
         loss = session.statistics.recentLoss(now: shard.context.wall)
         if let denied = session.statistics.denials[.publishDenied],
             shard.authorizer.denials.publishers.isReported(

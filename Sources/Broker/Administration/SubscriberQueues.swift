@@ -18,7 +18,7 @@ package struct SubscriberQueues: Sendable, Codable {
         }
     }
 
-    /// The limits of one queue.
+    /// The size at which one queue counts as full.
     package let maxMessages: Int
     package let maxBytes: Int
     /// Without those that have queued and dropped nothing.
@@ -26,9 +26,9 @@ package struct SubscriberQueues: Sendable, Codable {
 
     /// Blocks; not for a shard's thread.
     package init(_ node: BrokerNode, sent: [String], next: [String]) throws(ShardTimeout) {
-        let limits = (node.adoptedZone.withLock { $0 } ?? node.settings).queueLimits
-        maxMessages = limits.messages
-        maxBytes = limits.bytes
+        let settings = node.adoptedZone.withLock { $0 } ?? node.settings
+        maxMessages = settings.queueLimits.paced.messages
+        maxBytes = min(settings.queueLimits.paced.bytes, settings.totalQueueBytes / 4)
         guard let shard = node.shards.first else { throw ShardTimeout(shard: 0) }
         let router = node.router
         let found = try ShardCall(

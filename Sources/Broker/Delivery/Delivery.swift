@@ -180,25 +180,20 @@ final class Delivery {
         enqueue(queued, in: session)
     }
 
-    /// Appends to the session's queue in memory, and drops what exceeds its limits.
+    /// Appends to the session's queue in memory, and drops what exceeds its limits or its share.
     func enqueue(_ message: QueuedMessage, in session: Session) {
         session.statistics.enqueued += 1
-        session.queue.append(message)
+        let before = session.queue.weight
+        session.queue.append(message, shards: context.shardCount)
+        // A queue whose share has shrunk gives up twice what it gets, so that it approaches the share gradually.
+        let floor = 2 * before - session.queue.weight
         while let excess = session.queue.popExcess(context.settings.queueLimits) {
             drops.dropped(excess, session: session, reason: .queueFull)
         }
-        if WaitingMemory.bytes > context.settings.totalQueueBytes { makeRoom(message.message.byteCount, in: session) }
-    }
-
-    /// All queues together are at their limit, so a message displaces this session's oldest.
-    private func makeRoom(_ bytes: Int, in session: Session) {
-        var freed = 0
-        while freed < bytes, var oldest = session.queue.popLeast() {
-            // A message that other sessions have queued stays in memory.
-            freed += QueuePlaces.size + (isKnownUniquelyReferenced(&oldest.message) ? oldest.message.byteCount : 0)
-            drops.dropped(oldest, session: session, reason: .queueFull, cause: .memoryFull)
+        while let excess = session.queue.popAboveShare(of: context.settings.totalQueueBytes, floor: floor) {
+            drops.dropped(excess, session: session, reason: .queueFull, cause: .memoryFull)
+            context.counters.allQueuesFull.add(1)
         }
-        context.counters.allQueuesFull.add(1)
     }
 
     /// Queues the messages that arrived while the session was moving here.

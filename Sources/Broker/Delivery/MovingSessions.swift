@@ -34,8 +34,10 @@ final class MovingSessions {
     /// Queues a message for a session that has not arrived yet.
     func park(_ message: QueuedMessage, for session: Session) {
         let key = ObjectIdentifier(session)
-        inbound[key, default: MessageQueue()].append(message)
-        while let excess = inbound[key]?.popExcess(parkingLimits) {
+        inbound[key, default: MessageQueue()].append(message, shards: context.shardCount)
+        while let excess = inbound[key]?.popExcess(parkingLimits)
+            ?? inbound[key]?.popAboveShare(of: context.settings.totalQueueBytes)
+        {
             drops.dropped(excess, clientID: session.clientID, reason: .queueFull)
         }
     }

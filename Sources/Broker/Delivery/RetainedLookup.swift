@@ -26,7 +26,8 @@ final class RetainedLookup {
             return false
         }
         // One subscription may match every retained message, so further ones wait until the backlog has been sent.
-        if session.retainedBacklog.count < context.settings.queueLimits.messages, session.retainedRequests.isEmpty {
+        if session.retainedBacklog.count < context.settings.queueLimits.paced.messages, session.retainedRequests.isEmpty
+        {
             find(subscription)
             return true
         }

@@ -11,6 +11,8 @@ final class OfflineMembers {
         let dueAt: Int64
         /// The number of messages ever queued, and the groups with online members, at the last complete pass.
         var passed: (enqueued: Int, groups: Set<UInt32>)?
+        /// The queue in memory has no message for these groups below this number.
+        var searched: (below: UInt64, groups: Set<UInt32>) = (0, [])
     }
 
     private let context: ShardContext
@@ -42,7 +44,9 @@ final class OfflineMembers {
             let current = (session.statistics.enqueued, onlineGroups(of: session))
             guard entry.passed.map({ $0 != current }) ?? true else { continue }
             let limit = min(Self.maxMessages, max(1, context.settings.queueLimits.messages / 4))
-            let messages = session.queue.take(limit) { current.1.contains($0.identifiers.sharedGroup) }
+            var next = entry.searched.groups == current.1 ? entry.searched.below : 0
+            let messages = session.queue.take(limit, from: &next) { current.1.contains($0.identifiers.sharedGroup) }
+            entries[id]?.searched = (next, current.1)
             for message in messages { passOn(message, session) }
             guard messages.count < limit else { continue }
             entries[id]?.passed = current

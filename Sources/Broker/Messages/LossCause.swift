@@ -17,7 +17,7 @@ package enum LossCause: String, Sendable {
         case .offline: "its queue is full while the client is offline"
         case .inflightFull: "its queue is full, because the client acknowledges too slowly"
         case .slowReader: "its queue is full, because messages arrive faster than the client reads them"
-        case .memoryFull: "the queues of all sessions have reached their memory limit"
+        case .memoryFull: "its queue has reached its share of the memory for queues"
         case .tooLarge: "they exceed the client's Maximum Packet Size"
         }
     }

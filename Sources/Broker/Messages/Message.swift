@@ -113,7 +113,7 @@ struct MessageID: BitwiseCopyable, Hashable {
 
 /// A message that outlives the call in which it arrived: in flight, queued, retained, or on its way to another shard.
 ///
-/// One allocation, bytes behind the header, and behind these whether it is counted in ``WaitingMemory``. Immutable but for that, so any
+/// One allocation has the header, the bytes, and the number of times that it was queued. Only that number changes, so any
 /// shard may read it.
 final class Message: ManagedBuffer<Message.Header, UInt8> {
     struct Header {
@@ -127,7 +127,7 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
 
     static func make(copying view: MessageView) -> Message {
         let size = view.topic.count + view.properties.count + view.payload.count
-        let buffer = Message.create(minimumCapacity: size + 1) { _ in
+        let buffer = Message.create(minimumCapacity: counterOffset(after: size) + 4) { _ in
             Header(
                 traits: view.traits, id: view.id, topicCount: view.topic.count, propertiesCount: view.properties.count,
                 payloadCount: view.payload.count, publisher: view.publisher)
@@ -138,7 +138,7 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
             append(view.topic, to: raw, &offset)
             append(view.properties, to: raw, &offset)
             append(view.payload, to: raw, &offset)
-            (raw + offset).initializeMemory(as: Atomic<Bool>.self, to: Atomic(false))
+            (raw + counterOffset(after: offset)).initializeMemory(as: Atomic<UInt32>.self, to: Atomic(0))
         }
         return unsafeDowncast(buffer, to: Message.self)
     }
@@ -156,20 +156,24 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
         offset += part.count
     }
 
-    deinit {
-        if isCounted({ $0.load(ordering: .relaxed) }) { WaitingMemory.add(-byteCount) }
-    }
+    deinit { if timesQueued > 0 { WaitingMemory.add(-heapBytes) } }
 
     /// Counts it in ``WaitingMemory``, once, until it goes.
     func countAsWaiting() {
-        if !isCounted({ $0.exchange(true, ordering: .relaxed) }) { WaitingMemory.add(byteCount) }
+        if withCounter({ $0.wrappingAdd(1, ordering: .relaxed).oldValue }) == 0 { WaitingMemory.add(heapBytes) }
     }
 
+    var timesQueued: Int { Int(withCounter { $0.load(ordering: .relaxed) }) }
+
     @inline(__always)
-    private func isCounted(_ body: (borrowing Atomic<Bool>) -> Bool) -> Bool {
+    private static func counterOffset(after bytes: Int) -> Int { (bytes + 3) & ~3 }
+
+    @inline(__always)
+    private func withCounter(_ body: (borrowing Atomic<UInt32>) -> UInt32) -> UInt32 {
         withUnsafeMutablePointers { header, elements in
             let end = header.pointee.topicCount + header.pointee.propertiesCount + header.pointee.payloadCount
-            return body((UnsafeMutableRawPointer(elements) + end).assumingMemoryBound(to: Atomic<Bool>.self).pointee)
+            let counter = UnsafeMutableRawPointer(elements) + Self.counterOffset(after: end)
+            return body(counter.assumingMemoryBound(to: Atomic<UInt32>.self).pointee)
         }
     }
 
@@ -198,6 +202,8 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
     }
     /// What the message takes in memory, for the bounds of queues.
     var byteCount: Int { header.topicCount + header.propertiesCount + header.payloadCount + Self.overhead }
+    /// The ``byteCount``, with the counter and the allocator's header and rounding.
+    var heapBytes: Int { byteCount + 24 }
 
     /// The ``byteCount`` that a copy would have.
     static func byteCount(of view: MessageView) -> Int {

@@ -9,12 +9,21 @@ enum WaitingMemory {
     static var bytes: Int { total.load(ordering: .relaxed) }
 
     static func add(_ count: Int) { total.wrappingAdd(count, ordering: .relaxed) }
+
+    /// Whether a queue is above that percentage of its share, at which it would be as large as the free part of the budget.
+    /// No queue is above its share while half of the budget is free.
+    /// - Parameter weight: see ``MessageQueue/weight``.
+    static func exceedsShare(_ weight: Int, of budget: Int, percent: Int = 100) -> Bool {
+        let used = bytes
+        let size = min(weight, used)
+        return size > (budget - used + size) / 200 * percent
+    }
 }
 
 /// How many places of queues are counted in ``WaitingMemory``: until this object goes. Belongs to one queue.
 final class QueuePlaces {
-    /// Of a place in a queue.
-    static let size = 64
+    /// The bytes of a place, with the half by which a deque grows.
+    static let size = MemoryLayout<MessageQueue.Entry>.stride * 3 / 2
     var count: Int {
         didSet { WaitingMemory.add((count - oldValue) * Self.size) }
     }

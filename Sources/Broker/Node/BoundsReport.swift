@@ -32,7 +32,7 @@ final class BoundsReport {
             message: "Subscriptions were refused: their clients have reached the limit.",
             key: "mqtt.max_subscriptions", count: { $0.subscriptionsOverQuota.current }),
         Bound(
-            message: "Messages were dropped: the clients' in-memory queues have reached their total limit.",
+            message: "Messages were dropped: queues in memory have reached their share of the budget.",
             key: "mqtt.max_total_mqueue_bytes", count: { $0.allQueuesFull.current }),
     ]
 

@@ -151,8 +151,9 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     var shardCount: Int { mailboxes.count }
     var backlog: Int { mailboxes.reduce(0) { max($0, $1.backlog.load(ordering: .relaxed)) } }
     var lacksRetained: Bool { retainedSync?.isComplete == false || missesRetained.load(ordering: .relaxed) }
-    /// At half the limit, so that fed messages do not displace those that are only in memory.
-    var isMemoryFull: Bool { WaitingMemory.bytes > memoryLimit.load(ordering: .relaxed) / 2 }
+    /// At three quarters of the budget, so that fed messages do not displace those that are only in memory. One
+    /// full queue takes half.
+    var isMemoryFull: Bool { WaitingMemory.bytes > memoryLimit.load(ordering: .relaxed) / 4 * 3 }
     var wantsGroupMembers: Bool { router.strategy.isFixed }
     var wantsDroppedMessages: Bool { hasDropListeners.load(ordering: .relaxed) }
 

@@ -46,7 +46,7 @@ def test_a_setting_holds_on_all_nodes_at_once_and_after_they_were_all_killed(clu
     wait_for(lambda: shown(late, "mqtt.max_mqueue_len") == 3, 10, "the setting")
     nodes[0].ctl("conf", "unset", "mqtt")
     for node in [*nodes, late]:
-        wait_for(lambda node=node: shown(node, "mqtt.max_mqueue_len") == 10_000, 5, "the default")
+        wait_for(lambda node=node: shown(node, "mqtt.max_mqueue_len") == "infinity", 5, "the default")
     assert nodes[1].ctl("conf", "shared").stdout == "Nothing is set for all nodes.\n"
 
 

@@ -69,7 +69,7 @@ def allocated_mb(broker) -> float:
 
 
 def test_subscribers_that_never_read_or_never_acknowledge_cost_others_nothing(sluice, client, topic, row):
-    broker = sluice()
+    broker = sluice({"mqtt": {"max_total_mqueue_bytes": "100MB"}})
     deaf, mute = client(broker, "deaf", acknowledge=False), client(broker, "mute", acknowledge=False)
     deaf.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     healthy, publisher = client(broker), client(broker)
@@ -364,7 +364,7 @@ def test_a_flood_of_what_is_dear_ends_at_a_bound(sluice, client, topic, row, flo
 
 def test_at_twice_the_load_that_it_can_take_the_broker_lives_and_serves_everybody(sluice, client, topic, row):
     """To measure, the load is twice what the same clients got through before; otherwise it is all that the sockets take."""
-    broker = sluice()
+    broker = sluice({"mqtt": {"max_total_mqueue_bytes": "100MB"}})
     bystander, memory, seconds = Bystander(client(broker), topic), Memory(broker), size(60, 1)
     bystander.wait_for_round_trips(size(50, 5))
     calm = bystander.percentile(50)

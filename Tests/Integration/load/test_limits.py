@@ -1,6 +1,7 @@
 """Hostile and unlucky clients: what one does costs the others nothing and the broker a bounded amount."""
 
 import json
+import os
 import select
 import socket
 import struct
@@ -68,6 +69,58 @@ def test_what_waits_in_memory_for_all_clients_together_is_bounded(sluice, client
     publisher.ping()
     back = client(broker, "later", clean=False)
     assert [int(m.payload.split()[0]) for m in back.receive(100)] == list(range(100))
+
+
+def leave_subscribed(broker, client, name, topic):
+    """The session's QoS 0 messages are queued in memory."""
+    sleeper = client(broker, name, clean=False)
+    sleeper.subscribe(topic, qos=0)
+    sleeper.disconnect()
+    wait_for(lambda: not broker.ask("clients show", name)["connected"], what="that the client is offline")
+
+
+def test_a_queue_in_memory_has_no_default_count_and_stops_at_half_of_the_budget(sluice, client):
+    broker = sluice({"mqtt": {"max_total_mqueue_bytes": "8MB"}})
+    leave_subscribed(broker, client, "offline", "t")
+    publisher = client(broker)
+    publisher.publish_all("t", [b"%05d" % n for n in range(30_000)], qos=0)
+    wait_for(lambda: (shown := broker.ask("clients show", "offline"))["mqueue_len"] + shown["mqueue_dropped"] == 30_000)
+    # A message of a few bytes takes about 200.
+    queued = broker.ask("clients show", "offline")["mqueue_len"]
+    assert 19_000 < queued < 23_000
+    back = client(broker, "offline", clean=False)
+    assert [int(m.payload) for m in back.receive(queued)] == list(range(30_000 - queued, 30_000))
+
+
+def test_the_offline_subscribers_of_one_topic_have_one_share_together(sluice, client):
+    broker = sluice({"mqtt": {"max_total_mqueue_bytes": "4MB"}, "node": {"shards": 2}})
+    for number in range(100):
+        leave_subscribed(broker, client, f"device-{number}", "all")
+    leave_subscribed(broker, client, "backend", "readings")
+    publisher = client(broker)
+    publisher.publish_all("all", [b"tariff"] * 1000, qos=0)
+    broker.wait_for_output("mqtt.max_total_mqueue_bytes", deadline=20)
+    readings = [b"%4d" % n * 250 for n in range(500)]
+    publisher.publish_all("readings", readings, qos=0)
+    publisher.ping()
+    assert [m.payload for m in client(broker, "backend", clean=False).receive(500)] == readings
+    assert broker.ask("clients show", "device-0")["mqueue_len"] > 100
+
+
+@pytest.mark.skipif("SANITIZER" in os.environ, reason="a sanitizer's allocator keeps freed memory")
+def test_the_memory_of_a_queue_is_returned_when_it_has_drained(sluice, client):
+    broker = sluice({"node": {"shards": 1}})
+    for name in ("backend", "other"):
+        leave_subscribed(broker, client, name, name)
+    publisher, before = client(broker), broker.rss_kb()
+    for _ in range(10):
+        publisher.publish_all("backend", [bytes(20_000)] * 400, qos=0)
+        # These messages stay, so that the heap cannot shrink from its end.
+        publisher.publish("other", bytes(20_000), qos=0)
+    wait_for(lambda: broker.ask("clients show", "other")["mqueue_len"] == 10)
+    assert broker.rss_kb() - before > 70_000
+    client(broker, "backend", clean=False).receive(4000)
+    wait_for(lambda: broker.rss_kb() - before < 25_000, 30, lambda: f"less memory: {broker.rss_kb() - before} KB")
 
 
 def test_a_packet_of_256_mb_is_refused_from_its_header(sluice, client):

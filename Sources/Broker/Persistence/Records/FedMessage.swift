@@ -42,6 +42,6 @@ extension Publish {
         self.init(body: body, topic: topicEnd - message.topic.count..<topicEnd, client: client, qos: message.traits.qos)
         (isRetained, upgradesQoS) = (message.traits.isRetained, settings.upgradesQoS)
         maxMessages = UInt32(clamping: settings.queueLimits.messages)
-        maxBytes = UInt64(clamping: settings.queueLimits.bytes)
+        maxBytes = settings.queueLimits.bytes == .max ? .max : UInt64(clamping: settings.queueLimits.bytes)
     }
 }

@@ -7,6 +7,8 @@ import Topics
 /// in the holder's memory, and travel through the leader ahead of the grant. Confined to its shard.
 final class QueueRelay {
     private static let batchBytes = 256 << 10
+    /// The leader passes on no more, and a handover has one second. The older messages of a longer queue are dropped.
+    private static let maxBytes = 64 << 20
     /// Milliseconds for which received messages wait for their session.
     private static let timeout: Int64 = 10_000
     private static let dropReason = DropReason.sessionReplaced
@@ -24,8 +26,12 @@ final class QueueRelay {
 
     /// Messages of shared groups stay in the queue, and go to other members.
     func send(queueOf session: Session, to holder: Holder) {
-        let messages = session.queue.take(.max) { $0.qos == 0 && $0.identifiers.sharedGroup == 0 }
+        var start: UInt64 = 0
+        var messages = session.queue.take(.max, from: &start) { $0.qos == 0 && $0.identifiers.sharedGroup == 0 }[...]
         guard !messages.isEmpty else { return }
+        var bytes = messages.reduce(0) { $0 + $1.message.byteCount }
+        while bytes > Self.maxBytes, let oldest = messages.popFirst() { bytes -= oldest.message.byteCount }
+        if messages.startIndex > 0 { context.counters.countDropped(Self.dropReason, messages.startIndex) }
         let (events, body) = (OutputBuffer(), OutputBuffer())
         var count = 0
         for (index, queued) in messages.enumerated() {

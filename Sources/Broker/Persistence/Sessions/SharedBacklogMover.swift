@@ -77,7 +77,8 @@ final class SharedBacklogMover: SharedBacklogMoving {
         let position = pass.position ?? 0
         lastToken += 1
         let request = UnsentRequest(
-            epoch: pass.held.epoch, token: lastToken, from: position, maxMessages: context.settings.queueLimits.messages
+            epoch: pass.held.epoch, token: lastToken, from: position,
+            maxMessages: context.settings.queueLimits.paced.messages
         )
         pass.position = position
         pass.request = logs.writer.client.send(request) ? (lastToken, context.now) : nil

@@ -112,20 +112,21 @@ package struct MQTTZone: Sendable {
             ).count(or: .max))
         queueLimits = QueueLimits(
             messages: mqtt.declare(
-                "max_mqueue_len", .intOrInfinity(zeroMeansInfinity: true), default: .at(10_000), live: true,
-                doc: "Maximum queued messages per client; 0 is unlimited."
+                "max_mqueue_len", .intOrInfinity(zeroMeansInfinity: true), default: .infinity, live: true,
+                doc:
+                    "Maximum queued messages per client; 0 is unlimited. A queue is also limited by its share of the budget."
             ).count(or: .max),
             bytes: mqtt.declare(
-                "max_mqueue_bytes", .byteSize, default: .megabytes(64), live: true, emqx: .absent,
+                "max_mqueue_bytes", .byteSizeOrInfinity(), default: .infinity, live: true, emqx: .absent,
                 doc: "Maximum queued bytes per client, regardless of the message count."
-            ).bytes)
+            ).bytes(or: .max))
         let totalQueueBytes = mqtt.declare(
             "max_total_mqueue_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.gigabytes(1)),
             live: true, emqx: .absent,
             doc:
-                "Maximum bytes queued in memory for all clients together: QoS 0 for offline clients, and the queues of non-persistent "
-                + "sessions. At the limit, a new message replaces the oldest in its client's queue; 0 is unlimited. "
-                + "At half the limit, persistent sessions read ahead less. The default is at most a quarter of the cgroup's memory limit."
+                "The budget of the queues in memory: QoS 0 for offline clients, and the queues of non-persistent sessions; 0 is "
+                + "unlimited. A queue may grow while it is smaller than the free part, and then drops its oldest messages. "
+                + "At three quarters, persistent sessions read ahead less. The default is at most a quarter of the cgroup's memory limit."
         ).bytes(or: .max)
         self.totalQueueBytes = mqtt.memoryBound("max_total_mqueue_bytes", totalQueueBytes, oneIn: 4)
         queuesQoS0 = mqtt.declare(
@@ -241,10 +242,15 @@ package struct MQTTZone: Sendable {
     }
 }
 
-/// The bounds of one client's queue.
+/// The limits that the user has set for one client's queue; `Int.max` for none.
 package struct QueueLimits: Sendable {
     package var messages: Int
     package var bytes: Int
+
+    /// The limits for a sender that can wait, such as a replay. It keeps a queue short even if that has no limit.
+    package var paced: QueueLimits {
+        QueueLimits(messages: messages == .max ? 10_000 : messages, bytes: bytes == .max ? 64 << 20 : bytes)
+    }
 }
 
 /// How a shared group chooses the member that gets a message.

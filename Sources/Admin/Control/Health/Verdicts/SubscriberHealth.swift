@@ -18,9 +18,10 @@ extension Health {
         switch reason {
         case .queueNearlyFull:
             let client = facts.isConnected ? "Make the client read and acknowledge faster" : "Reconnect the client"
+            let cause: LossCause = facts.isNearMemoryShare ? .memoryFull : .queueFull
             return Health(
                 .queueNearlyFull, "Its queue is at 80% or more of its limit, with \(facts.queued.counting("message")).",
-                next: client + ", or raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes.")
+                next: "\(client), or \(cause.remedy).")
         case .inflightFull:
             return Health(
                 .inflightFull,
@@ -40,7 +41,7 @@ extension Health {
         let limits = facts.limits
         let isNearlyFull =
             facts.queued > 0
-            && (facts.queued >= limits.messages - limits.messages / 5
+            && (facts.isNearMemoryShare || facts.queued >= limits.messages - limits.messages / 5
                 || facts.queuedBytes >= limits.bytes - limits.bytes / 5)
         if facts.loss != nil { return isNearlyFull ? .droppingMessages : .messagesDropped }
         if isNearlyFull { return .queueNearlyFull }
