@@ -34,7 +34,7 @@ final class TestMachine {
         try StoreCopy(of: other.machine.store).send { bytes += $0 }
         let copy = try Self.makeDirectory()
         var rest = bytes[...]
-        try StoreCopy.receive(into: copy) { buffer in
+        try StoreCopy.receive(into: copy, makeRoom: { _ in }) { buffer in
             rest.prefix(buffer.count).withUnsafeBytes { buffer.copyMemory(from: $0) }
             rest = rest.dropFirst(buffer.count)
         }

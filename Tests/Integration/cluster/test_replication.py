@@ -5,13 +5,14 @@
 
 import contextlib
 import random
+import subprocess
 import time
 from pathlib import Path
 
 import pytest
 
 from support.broker import merge
-from support.cluster import cores, name, rule_ids, wait_for_nodes
+from support.cluster import cores, name, rule_ids, wait_for_nodes, wait_for_session_log
 from support.faults import TAKEN_OVER, heal, separate
 from support.mqtt import Client, Closed, unique
 from support.namespaces import namespaces
@@ -156,6 +157,63 @@ def test_a_core_behind_the_raft_log_copies_a_store_that_is_whole(cluster, topic)
         node.kill()
     behind.ctl("cluster", "recover", "--keep", name(behind))
     assert resume(behind.start(60), away, len(payloads)) == payloads
+
+
+@contextlib.contextmanager
+def core_on_small_disk(cluster, others, megabytes, config=None):
+    node = cluster("small", config=config, run=False)
+    node.data.mkdir()
+    with namespaces("--mount", f"mount -t tmpfs -o size={megabytes}m none {node.data}") as (node.wrapper, pid):
+        node.data = Path(f"/proc/{pid}/root{node.data}")
+        node.start(60).ask("cluster join", others[0].mesh, timeout=60)
+        wait_for_nodes([*others, node], len(others) + 1)
+        yield node
+        node.kill()
+
+
+@pytest.mark.parametrize("disk_mb", [256, 1024])
+def test_an_outdated_store_is_deleted_first_only_if_the_copy_does_not_fit_beside_it(cluster, topic, disk_mb):
+    nodes = cores(cluster, "n1", "n2", config=SHORT_LOG)
+    with core_on_small_disk(cluster, nodes, disk_mb, SHORT_LOG) as small:
+        # Two queues get a third of the budget each.
+        topics, payloads = [f"{topic}/a", f"{topic}/b"], [b"%4d" % number * 25_000 for number in range(600)]
+        sessions = [leave_session(nodes[0], each) for each in topics]
+        for each in topics:
+            publish(nodes[0], each, payloads)
+        wait_for_equal_stores([*nodes, small])
+        passing = leave_session(nodes[0], topic)
+
+        def has_copied():
+            small.kill()
+            wait_for_session_log(nodes, 3)
+            publish(nodes[0], topic, payloads[:100])
+            resume(nodes[0], passing, 100)
+            small.start(60)
+            wait_for_equal_stores([*nodes, small], 60)
+            return "Copying the session store" in small.output
+
+        wait_for(has_copied, 120, lambda: f"a copy:\n{small.output}")
+        assert ("does not fit beside the outdated one" in small.output) == (disk_mb == 256), small.output
+        assert "disk is full" not in small.output and "No space left" not in small.output, small.output
+        for node in nodes:
+            node.kill()
+        small.kill()
+        recover = [small.program, "ctl", "cluster", "recover", "--keep", name(small), "--config", small.config]
+        subprocess.run([*small.wrapper, *recover], env=small.environment, check=True, capture_output=True)
+        small.start(60)
+        assert [resume(small, session, len(payloads)) for session in sessions] == [payloads, payloads]
+
+
+def test_the_raft_log_takes_a_small_part_of_a_small_disk(cluster, topic):
+    leader = cluster("n1")
+    with core_on_small_disk(cluster, [leader], 256) as small:
+        session, sizes = leave_session(leader, topic), []
+        for _ in range(20):
+            publish(leader, topic, [bytes(100_000)] * 50)
+            resume(leader, session, 50)
+            usage = ["du", "-sm", *small.data.glob("sessions/raft-*")]
+            sizes.append(int(subprocess.run(usage, capture_output=True, check=False).stdout.split()[0]))
+        assert max(sizes) < 256 / 7, sizes
 
 
 def test_a_message_that_is_damaged_on_the_leaders_disk_comes_from_another_core(cluster, topic):

@@ -1,26 +1,30 @@
 package import Buffers
 import Glibc
+import Synchronization
 
-/// A store's log as of one commit, for another machine. It keeps the segments' files open, so compaction may go on.
+/// A store's log as of one commit, for another machine. It keeps each segment's file open until that is sent, so
+/// compaction may go on.
 ///
 ///     count of segments (8) · for each: number (8) · size (8) · bytes
-package struct StoreCopy: Sendable {
+package final class StoreCopy: Sendable {
     private static let chunkBytes = 256 * 1024
 
     private let log: SegmentLog
-    private let segments: [(segment: Segment, size: Int)]
+    /// The segments that have not been sent, the oldest last.
+    private let unsent: Mutex<[(segment: Segment, size: Int)]>
 
     package init(of store: DurableStore) {
         log = store.log
-        segments = store.lock.withLock {
+        let segments: [(segment: Segment, size: Int)] = store.lock.withLock {
             let end = store.log.end.location
             return store.index.segments.compactMap { segment in
                 segment.map { ($0, $0.number == end.segment ? end.offset : $0.sealedSize) }
             }
         }
+        unsent = Mutex(segments.reversed())
     }
 
-    /// Blocks.
+    /// Blocks. Call it once.
     package func send(_ write: (Bytes) throws(StorageError) -> Void) throws(StorageError) {
         guard try log.waitForWriter(milliseconds: 10_000) else { throw .backlog }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.chunkBytes, alignment: 8)
@@ -29,8 +33,8 @@ package struct StoreCopy: Sendable {
             buffer.storeBytes(of: UInt64(number).littleEndian, as: UInt64.self)
             try write(Bytes(rebasing: buffer[..<8]))
         }
-        try send(segments.count)
-        for (segment, size) in segments {
+        try send(unsent.withLock { $0.count })
+        while let (segment, size) = unsent.withLock({ $0.popLast() }) {
             try send(Int(segment.number))
             try send(size)
             for offset in stride(from: 0, to: size, by: Self.chunkBytes) {
@@ -45,9 +49,12 @@ package struct StoreCopy: Sendable {
     }
 
     /// Writes and syncs a copy in an empty directory. Opening it checks the records. Blocks.
-    /// - Parameter read: fills the whole buffer.
+    /// - Parameters:
+    ///   - makeRoom: gets the size of each file before that is written.
+    ///   - read: fills the whole buffer.
     package static func receive(
         into directory: String, files: any FileOperations = SystemFiles(),
+        makeRoom: (Int) throws(StorageError) -> Void,
         _ read: (UnsafeMutableRawBufferPointer) throws(StorageError) -> Void
     ) throws(StorageError) {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: chunkBytes, alignment: 8)
@@ -59,6 +66,7 @@ package struct StoreCopy: Sendable {
         for _ in 0..<(try number()) {
             let path = directory + "/" + LogFormat.fileName(UInt32(clamping: try number()))
             let size = try number()
+            try makeRoom(size)
             let file = files.open(path, flags: O_WRONLY | O_CREAT | O_EXCL)
             guard file >= 0 else { throw .failed(operation: "open", path: path, errno: -file) }
             defer { files.close(file) }

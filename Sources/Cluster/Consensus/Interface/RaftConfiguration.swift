@@ -65,6 +65,16 @@ package struct RaftConfiguration: Sendable {
         trailingBytes = min(standard.trailingBytes, 4 * bytes)
     }
 
+    /// Keeps the log and its snapshots within about a tenth of a small disk.
+    /// - Parameter diskBytes: 0 if the size is unknown.
+    package mutating func fit(diskBytes: Int) {
+        guard diskBytes > 0 else { return }
+        let part = max(2 << 20, diskBytes / 64)
+        (snapshotBytes, trailingBytes) = (min(snapshotBytes, part), min(trailingBytes, part))
+        segmentBytes = min(segmentBytes, part / 2)
+        snapshotEntries = UInt32(min(Int(snapshotEntries), part / entryBytes))
+    }
+
     var secondsSince1970: Int64 { runtime.read().wallNanoseconds / 1_000_000_000 }
 
     package var folder: String { "\(directory)/\(group)" }

@@ -81,6 +81,7 @@ package final class MeshCluster: Sendable {
         if let snapshotBytes, snapshotBytes < RaftConfiguration.defaultSnapshotBytes {
             configuration.takeSnapshots(afterBytes: snapshotBytes)
         }
+        configuration.fit(diskBytes: files.diskBytes(configuration.directory))
         let raft = RaftNode(
             configuration, machine: machine, log: logger, transport: mesh.makeRaftTransport(group: .sessionLog))
         raft.observe(observer)
@@ -118,12 +119,10 @@ package final class MeshCluster: Sendable {
         return configuration
     }
 
-    /// Copies another core's session store into an empty directory.
-    func fetchStore(from name: String, into directory: String) -> StoreTransfer {
+    /// Copies another core's session store into ``SessionFolder/copy``, which must be empty.
+    func fetchStore(from name: String, into folder: SessionFolder) -> StoreTransfer {
         let transfer = StoreTransfer(runtime: runtime)
-        mesh.openStream(to: NodeName(name), group: .store) { [files] in
-            transfer.receive(from: $0, into: directory, files: files)
-        }
+        mesh.openStream(to: NodeName(name), group: .store) { transfer.receive(from: $0, into: folder) }
         return transfer
     }
 

@@ -1,6 +1,7 @@
 import Buffers
 import Glibc
 import Mesh
+import Sessions
 import Storage
 import Synchronization
 
@@ -10,16 +11,31 @@ final class StoreTransfer: Sendable {
     private static let timeout: Int64 = 15_000
     /// The wait for a full or empty stream doubles from 1 ms up to this.
     private static let maxPollMilliseconds: Int64 = 32
+    /// A copy leaves a tenth of the disk free, or this much, for the Raft log and the spool.
+    private static let maxFreeMargin = 1 << 30
+
+    /// A received store, whose records have all been read.
+    struct Checked {
+        let position: MachinePosition
+        let findings: [Finding]
+    }
+
+    private enum Room { case sufficient, wanted, made }
 
     private let runtime: any Runtime
     private let isCancelled = Atomic<Bool>(false)
-    private let result = Mutex<Result<Void, StorageError>?>(nil)
+    private let result = Mutex<Result<Checked?, StorageError>?>(nil)
+    private let room = Mutex(Room.sufficient)
     private let task = Mutex<(any BackgroundTask)?>(nil)
 
     init(runtime: any Runtime) { self.runtime = runtime }
 
-    /// Nil while it runs.
-    var outcome: Result<Void, StorageError>? { result.withLock { $0 } }
+    /// Nil while it runs. Only the receiving end has a value.
+    var outcome: Result<Checked?, StorageError>? { result.withLock { $0 } }
+
+    /// The copy does not fit beside this core's store, and waits for ``resume()``. That happens once.
+    var wantsRoom: Bool { room.withLock { $0 == .wanted } }
+    func resume() { room.withLock { $0 = .made } }
 
     /// Closes the stream at the end.
     func send(_ copy: StoreCopy, to stream: MeshByteStream) {
@@ -27,18 +43,33 @@ final class StoreTransfer: Sendable {
             try copy.send { bytes throws(StorageError) in
                 try transfer(bytes.count) { stream.write(Bytes(rebasing: bytes[$0...])) }
             }
+            return nil
         }
     }
 
-    /// Closes the stream at the end.
+    /// Receives a store into ``SessionFolder/copy``, and closes the stream.
     /// - Parameter stream: nil if the other core could not be reached.
-    func receive(from stream: MeshByteStream?, into directory: String, files: any FileOperations) {
+    func receive(from stream: MeshByteStream?, into folder: SessionFolder) {
         guard let stream else { return result.withLock { $0 = .failure(Self.failure(ENOTCONN)) } }
         run(stream) { [self] () throws(StorageError) in
-            try StoreCopy.receive(into: directory, files: files) { buffer throws(StorageError) in
+            try StoreCopy.receive(into: folder.copy, files: folder.files) { bytes throws(StorageError) in
+                try awaitRoom(for: bytes, in: folder)
+            } _: { buffer throws(StorageError) in
                 try transfer(buffer.count) { stream.read(into: .init(rebasing: buffer[$0...])) }
             }
+            // Reading a large store takes minutes, in which the log's thread must go on spooling. Closing saves the index.
+            let (machine, findings) = try folder.openMachine(at: folder.copy, durability: folder.durability) { _ in }
+            defer { machine.store.close() }
+            return Checked(position: machine.position, findings: findings)
         }
+    }
+
+    private func awaitRoom(for bytes: Int, in folder: SessionFolder) throws(StorageError) {
+        let free = folder.files.freeBytes(folder.path)
+        let margin = min(folder.files.diskBytes(folder.path) / 10, Self.maxFreeMargin)
+        guard free >= 0, free - margin < bytes else { return }
+        room.withLock { if $0 == .sufficient { $0 = .wanted } }
+        try transfer(1) { _ in wantsRoom ? 0 : 1 }
     }
 
     /// Ends the transfer, and waits for its task.
@@ -47,7 +78,7 @@ final class StoreTransfer: Sendable {
         task.withLock { $0.take() }?.wait()
     }
 
-    private func run(_ stream: MeshByteStream, _ body: @escaping @Sendable () throws(StorageError) -> Void) {
+    private func run(_ stream: MeshByteStream, _ body: @escaping @Sendable () throws(StorageError) -> Checked?) {
         task.withLock { task in
             guard !isCancelled.load(ordering: .acquiring) else {
                 return finish(.failure(Self.failure(ECANCELED)), stream)
@@ -56,7 +87,7 @@ final class StoreTransfer: Sendable {
         }
     }
 
-    private func finish(_ outcome: Result<Void, StorageError>, _ stream: MeshByteStream) {
+    private func finish(_ outcome: Result<Checked?, StorageError>, _ stream: MeshByteStream) {
         stream.close()
         result.withLock { $0 = outcome }
     }

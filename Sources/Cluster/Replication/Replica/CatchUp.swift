@@ -36,13 +36,17 @@ final class CatchUp {
             return true
         }
         if let (transfer, source) = download {
+            if transfer.wantsRoom {
+                defer { transfer.resume() }
+                if replica.needsCopy { try replica.deleteOutdatedStore() }
+            }
             guard let outcome = transfer.outcome else { return }
             transfer.cancel()
             (download, nextAttempt) = (nil, now + Self.retryInterval)
             do throws(StorageError) {
-                try outcome.get()
+                let copy = try outcome.get()
                 nextAttempt = now + Self.recopyInterval
-                if replica.needsCopy { try replica.adoptCopy() }
+                if let copy, replica.needsCopy { try replica.adopt(copy) }
             } catch {
                 // Every core is asked in turn, so most attempts say nothing new.
                 logger.log(
@@ -60,7 +64,7 @@ final class CatchUp {
         (attempts, nextAttempt) = (attempts + 1, now + Self.retryInterval)
         try folder.remove(folder.copy)
         try folder.make(folder.copy)
-        download = (cluster.fetchStore(from: source, into: folder.copy), source)
+        download = (cluster.fetchStore(from: source, into: folder), source)
     }
 
     func cancel() {

@@ -137,13 +137,22 @@ final class SessionReplica {
         try reopen()
     }
 
+    /// Makes room for a copy. The replica is then as outdated as a new core's, also after a crash.
+    func deleteOutdatedStore() throws(StorageError) {
+        assert(needsCopy, "A current store is never deleted.")
+        guard machine.position.sequence > 0 else { return }
+        logger.warning("The copy of the session store does not fit beside the outdated one; deleting that first.")
+        close()
+        isDamaged = true
+        try folder.remove(folder.store)
+        try reopen()
+    }
+
     /// Continues with the store that has arrived in ``SessionFolder/copy``, if it is intact and the log continues it.
     /// The own store is deleted only once the copy is open in its place.
-    func adoptCopy() throws(StorageError) {
+    func adopt(_ copy: StoreTransfer.Checked) throws(StorageError) {
         guard let spool, let lineage else { return assertionFailure("Only an outdated replica fetches a copy.") }
-        let (copy, findings) = try folder.openMachine(at: folder.copy, durability: folder.durability) { _ in }
-        let position = copy.position
-        copy.store.close()
+        let (position, findings) = (copy.position, copy.findings)
         guard position.lineage == lineage, position.sequence >= spool.start else { return }
         if findings.contains(where: \.isLoss) {
             damagedCopies += 1
