@@ -41,8 +41,8 @@ def is_listening(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def receiver(delay_ms: int = 0, faults: str = "") -> Iterator[str]:
-    port = free_port()
+def receiver(delay_ms: int = 0, faults: str = "", port: int = 0) -> Iterator[str]:
+    port = port or free_port()
     command = [str(TOOLS / "webhook_sink"), "--port", str(port), "--quiet", "--delay-ms", str(delay_ms)]
     command += faults.split()
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:

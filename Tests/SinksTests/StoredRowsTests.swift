@@ -62,11 +62,11 @@ import Testing
         func open() { gate.isOpen.store(true, ordering: .relaxed) }
 
         /// Stores the records, then hands them over, as a shard does in its ticks.
-        func send(_ numbers: Range<Int>, client: (Int) -> String = { _ in "c" }) throws {
+        func send(_ numbers: Range<Int>, rules: [String] = ["r"], client: (Int) -> String = { _ in "c" }) throws {
             for number in numbers {
                 try rig.append(
                     [("n", .number(number)), ("pad", .text(String(repeating: "x", count: 200)))],
-                    client: client(number), rule: "r")
+                    client: client(number), rule: rules[number % rules.count])
                 if number % 20 == 19 { try endTick() }
             }
             try endTick()
@@ -97,6 +97,22 @@ import Testing
         #expect(sink.seen == Array(0..<3000))
         #expect(sink.rig.counters.addsUp && sink.rig.counters.success == 3000)
         #expect(sink.rig.counters.queuingBytes == 0)
+        await eventually(60, "an empty log") { sink.storedRows == 0 }
+        sink.end()
+    }
+
+    /// Rows of alternating rules have a span each.
+    @Test(arguments: [Int.max, 2 << 20])
+    func `a backlog of many spans comes back in order, also after its oldest were dropped`(maxBytes: Int) async throws {
+        let sink = try StoredSink(TemporaryDirectory()) {
+            if maxBytes != .max { ($0.maxBytes, $0.onFull) = (maxBytes, .dropOldest) }
+        }
+        try sink.send(0..<14_000, rules: ["r", "s"])
+        sink.open()
+        await sink.rig.settle()
+        #expect(sink.seen == sink.seen.sorted() && sink.seen.suffix(4000) == Array(10_000..<14_000)[...])
+        #expect((sink.seen.count == 14_000) == (maxBytes == .max))
+        #expect(sink.rig.counters.addsUp && sink.rig.counters.success == sink.seen.count)
         await eventually(60, "an empty log") { sink.storedRows == 0 }
         sink.end()
     }

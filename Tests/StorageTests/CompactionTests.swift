@@ -19,6 +19,37 @@ import Testing
         #expect(store.size(of: queue) == (0, 0))
     }
 
+    @Test func `shared messages keep their segments until the last queue removes them, also after a start`() throws {
+        let directory = TemporaryDirectory()
+        let text = String(repeating: "a", count: 400)
+        do {
+            let (store, _) = try DurableStore.open(options(directory))
+            defer { store.close() }
+            let batch = store.makeBatch()
+            let queues = try (0..<3).map { try batch.makeQueue(store, name: "q\($0)") }
+            // Each queue lacks a third, so a start finds the messages out of order.
+            for number in 0..<300 {
+                try batch.beginMessage { $0.append(text) }
+                for queue in [queues[number % 3], queues[(number + 1) % 3]] {
+                    batch.addTarget(queue, at: queue.nextPosition, note: 0)
+                }
+                batch.endMessage()
+                try store.commit(batch)
+            }
+        }
+        let (store, _) = try DurableStore.open(options(directory))
+        defer { store.close() }
+        let batch = store.makeBatch()
+        for queue in store.queues() {
+            #expect(try store.text(of: queue) == Array(repeating: text, count: 200))
+            #expect(store.usage.queueBytes > 200 * 400)
+            batch.remove(0..<200, from: queue)
+            try store.commit(batch)
+        }
+        #expect((0..<1000).contains(store.usage.queueBytes))
+        waitUntil { directory.logs.count <= 2 }
+    }
+
     @Test func `segments that a snapshot stands for go as well, and what is needed of them stays`() throws {
         let directory = TemporaryDirectory()
         let text = String(repeating: "a", count: 400)

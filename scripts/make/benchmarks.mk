@@ -81,6 +81,10 @@ bench-webhooks: build $(VENV)/ready load-tools ## measure a webhook with default
 bench-state: build $(VENV)/ready load-tools ## measure a tumbling average of 100,000 keys, beside a batched webhook
 	$(PYTHON) Benchmarks/state.py
 
+.PHONY: bench-backlog
+bench-backlog: build $(VENV)/ready load-tools ## measure memory, start and drain with 20 million queued rows or messages (COUNT=1000000 BENCH_ARGS=session)
+	$(PYTHON) Benchmarks/backlog.py $(if $(COUNT),--count $(COUNT)) $(BENCH_ARGS)
+
 .PHONY: bench-servers
 bench-servers: build $(VENV)/ready load-tools ## measure the actions for databases, Kafka and MQTT, each beside its reference, and logins (ROWS="mysql redis influxdb")
 	@scripts/setup.sh servers

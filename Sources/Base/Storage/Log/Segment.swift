@@ -17,6 +17,7 @@ package final class Segment: @unchecked Sendable {
     // Under the store's lock.
     /// Bytes of records that are still needed.
     var live = 0
+    var shared = SharedMessages()
     /// Bytes of removals and the like, which matter as long as older segments are there.
     var control = 0
     /// Bytes of all records, once the segment is full; 0 before.

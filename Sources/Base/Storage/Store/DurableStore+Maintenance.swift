@@ -25,7 +25,7 @@ extension DurableStore {
                     lock.wait(milliseconds: 1000)
                     continue
                 }
-                if options.snapshotEveryBytes > 0, sealedSinceSnapshot >= options.snapshotEveryBytes {
+                if options.snapshotEveryBytes > 0, sealedSinceSnapshot >= snapshotInterval {
                     return .snapshot
                 }
                 let isDiskFull = log.admission.contains(.diskFull)
@@ -49,12 +49,15 @@ extension DurableStore {
 
     private var freeSpace: Int { max(0, files.freeBytes(options.log.directory)) }
 
+    /// It grows with the index, or the work for snapshots would grow with the square of a backlog. Under the lock.
+    private var snapshotInterval: Int { max(options.snapshotEveryBytes, snapshotBytes) }
+
     /// Segments that the snapshot needs are left alone until the next one, when the log is so large that a start would
     /// miss it; not on a full disk, where no next one comes. Under the lock.
     private var victimBound: UInt32 {
         guard snapshotSegment > 0, options.snapshotEveryBytes > 0 else { return .max }
         let size = index.segments.reduce(0) { $0 + ($1?.sealedSize ?? 0) }
-        return size > 2 * options.snapshotEveryBytes ? snapshotSegment : .max
+        return size / 2 > snapshotInterval ? snapshotSegment : .max
     }
 
     /// Segments that are full of condensed removals look empty, and compacting them writes the same again. So they are left
@@ -81,12 +84,13 @@ extension DurableStore {
         try log.sync(through: log.committed) { isStopping && log.admission.contains(.diskFull) }
     }
 
-    /// Whether the index finds room besides what is kept for removals.
-    private var hasRoomForSnapshot: Bool {
+    /// Whether the index finds room besides what is kept for removals. Updates ``snapshotBytes``.
+    private func hasRoomForSnapshot() -> Bool {
         let size = lock.withLock { () -> Int in
             let queues = index.queues.values.reduce(0) { $0 + 64 + $1.entries.count * 24 }
             let tables = index.tables.reduce(0) { $0 + $1.count * 128 }
-            return queues + tables
+            snapshotBytes = queues + tables
+            return snapshotBytes
         }
         return files.freeBytes(options.log.directory) - size > 2 * options.log.reserveBytes
     }
@@ -94,7 +98,7 @@ extension DurableStore {
     /// Saves the index. What it shows must be on the disk before it is.
     func saveSnapshot() {
         defer { lock.withLock { sealedSinceSnapshot = 0 } }
-        guard hasRoomForSnapshot else { return }
+        guard hasRoomForSnapshot() else { return }
         do throws(StorageError) {
             var writer = try SnapshotWriter(directory: options.log.directory, files: files)
             defer { writer.close() }

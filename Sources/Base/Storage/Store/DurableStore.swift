@@ -6,7 +6,8 @@ package struct StoreOptions: Sendable {
     package var log: LogOptions
     /// A full segment of which less than a quarter is needed is rewritten, at most this many bytes a second.
     package var compactionBytesPerSecond = 64 << 20
-    /// Bytes of log after which the index is saved again, so that a restart has less to read. 0: at the end alone.
+    /// Bytes of log after which the index is saved again, so that a restart has less to read. 0: at the end alone. A larger
+    /// index is saved after its own size.
     package var snapshotEveryBytes = 512 << 20
 
     package init(directory: String) { log = LogOptions(directory: directory) }
@@ -36,6 +37,8 @@ package final class DurableStore: @unchecked Sendable {
 
     // Under the lock.
     var sealedSinceSnapshot = 0
+    /// The estimated size of the last snapshot of this run.
+    var snapshotBytes = 0
     /// The segment at which reading begins behind the snapshot that is there; 0 without one.
     var snapshotSegment: UInt32 = 0
     /// The first segment and the size of the latest condensed removals that fill much of a segment.
@@ -100,6 +103,8 @@ package final class DurableStore: @unchecked Sendable {
         }
         running?.join()
         log.close()
+        // An idle reader may keep the store, and a deleted file takes its space while it is open.
+        lock.withLock { index.removeAllSegments() }
     }
 
     // MARK: Writing

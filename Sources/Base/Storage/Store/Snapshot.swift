@@ -86,10 +86,11 @@ struct SnapshotWriter {
                     next = position
                     return false
                 }
-                buffer.append(littleEndian: position)
-                buffer.append(littleEndian: entry.place)
-                buffer.append(littleEndian: entry.length)
-                buffer.append(littleEndian: entry.note)
+                // One append takes a fraction of the time of four generic ones.
+                let fields = (
+                    position.littleEndian, entry.place.littleEndian, entry.length.littleEndian, entry.note.littleEndian
+                )
+                withUnsafeBytes(of: fields) { buffer.append($0) }
                 return true
             }
             if isFull { try write() }
@@ -233,13 +234,17 @@ struct SnapshotReader {
         queue.committed = committed
         queue.record = LogLocation(rawValue: record)
         queue.recordSize = Int(size)
-        for _ in 0..<count {
-            guard let bytes = next(bytes: 24) else { return false }
-            let (position, place) = (bytes.raw(0, as: UInt64.self), bytes.raw(8, as: UInt64.self))
-            let (length, note) = (bytes.raw(16, as: UInt32.self), bytes.raw(20, as: UInt32.self))
-            guard place != 0, position < .max else { return false }
-            queue.entries.set(position, QueueEntry(place: place, length: length, note: note))
+        var entries = QueueEntries()
+        for first in stride(from: 0, to: Int(count), by: 1024) {
+            guard let bytes = next(bytes: 24 * min(1024, Int(count) - first)) else { return false }
+            for at in stride(from: 0, to: bytes.count, by: 24) {
+                let (position, place) = (bytes.raw(at, as: UInt64.self), bytes.raw(at + 8, as: UInt64.self))
+                let (length, note) = (bytes.raw(at + 16, as: UInt32.self), bytes.raw(at + 20, as: UInt32.self))
+                guard place != 0, position < .max else { return false }
+                entries.set(position, QueueEntry(place: place, length: length, note: note))
+            }
         }
+        queue.entries = entries
         index.queues[id] = queue
         index.highestQueueID = max(index.highestQueueID, id)
         return true

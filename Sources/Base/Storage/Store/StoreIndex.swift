@@ -6,8 +6,6 @@ final class StoreIndex {
     static let partitions = 64
 
     var queues: [UInt64: StoredQueue] = [:]
-    /// Live targets of each shared message, by its location.
-    var shared: [UInt64: UInt32] = [:]
     /// In parts, so that a part can be copied while the lock is held.
     var tables = [[TableKey: TableEntry]](repeating: [:], count: partitions)
     var highestQueueID: UInt64 = 0
@@ -48,6 +46,7 @@ final class StoreIndex {
     }
 
     func remove(_ segment: Segment) { segments[Int(segment.number - firstSegment)] = nil }
+    func removeAllSegments() { segments = [] }
 
     private func release(_ bytes: Int, in number: UInt32) {
         guard !isReplaying, let segment = segment(number) else { return }
@@ -60,15 +59,10 @@ final class StoreIndex {
 
     func release(_ entry: QueueEntry) {
         guard entry.isShared else { return release(Int(entry.length), in: entry.location.segment) }
-        let key = entry.location.rawValue
-        guard !isReplaying, let count = shared[key] else { return }
-        if count <= 1 {
-            shared[key] = nil
-            release(Int(entry.length) + QueueEntry.targetBytes, in: entry.location.segment)
-        } else {
-            shared[key] = count - 1
-            release(QueueEntry.targetBytes, in: entry.location.segment)
+        guard !isReplaying, let count = segment(entry.location.segment)?.shared.add(-1, at: entry.location) else {
+            return
         }
+        release(QueueEntry.targetBytes + (count == 0 ? Int(entry.length) : 0), in: entry.location.segment)
     }
 
     func account(_ entry: QueueEntry, in segment: Segment) {
@@ -76,9 +70,8 @@ final class StoreIndex {
             segment.live += Int(entry.length)
             return
         }
-        let count = shared[entry.location.rawValue, default: 0]
-        shared[entry.location.rawValue] = count + 1
-        segment.live += QueueEntry.targetBytes + (count == 0 ? Int(entry.length) : 0)
+        let count = segment.shared.add(1, at: entry.location)
+        segment.live += QueueEntry.targetBytes + (count == 1 ? Int(entry.length) : 0)
     }
 
     // MARK: Commits

@@ -33,12 +33,18 @@ final class LoadedRows: @unchecked Sendable {
 final class RowBacklog {
     private enum Entry {
         case span(RowSpan)
+        /// Spans far from the front of a long backlog.
+        case packed(PackedSpans)
         case rows(RowChunk)
+
+        var span: RowSpan? { if case .span(let span) = self { span } else { nil } }
     }
 
     /// Stored rows wait here while there are so many order keys.
     private static let maxLanes = 100_000
     private static let readBytes = 1 << 20
+    /// The entries at the front that are not packed, and the spans in a packed entry.
+    private static let packing = (after: 4096, spans: 512)
     private static let deferralInterval: Int64 = 250 * .millisecond
 
     /// Emptied chunks, for the owner to take.
@@ -127,8 +133,25 @@ final class RowBacklog {
     func append(_ span: RowSpan) { Self.append(span, to: &entries) }
 
     private static func append(_ span: RowSpan, to list: inout Deque<Entry>) {
-        guard case .span(var last) = list.last, last.join(span) else { return list.append(.span(span)) }
-        list[list.count - 1] = .span(last)
+        if var last = list.last?.span, last.join(span) { return list[list.count - 1] = .span(last) }
+        if list.count > packing.after, list[list.count - packing.spans].span != nil {
+            var spans: [RowSpan] = []
+            while spans.count < packing.spans, let last = list.last?.span {
+                spans.append(last)
+                list.removeLast()
+            }
+            if !spans.isEmpty { list.append(.packed(PackedSpans(spans.reversed()))) }
+        }
+        list.append(.span(span))
+    }
+
+    /// - Returns: the entry at that index, after unpacking it if it is packed.
+    private func unpackedEntry(at index: Int) -> Entry? {
+        guard index < entries.count else { return nil }
+        if case .packed(let spans) = entries[index] {
+            entries.replaceSubrange(index..<index + 1, with: spans.unpack().map(Entry.span))
+        }
+        return entries[index]
     }
 
     func endCatchUp() { entries += later.take() ?? [] }
@@ -183,8 +206,8 @@ final class RowBacklog {
         let refillBytes = ledger.frameBytes < settings.memoryBytes ? Self.readBytes : isUrgent ? 1 : 0
         var request: ReadRequest = scheduler.lanes.nextRefills(maxBytes: refillBytes).map { ($0.lane, $0.span) }
         var room = hasRoom(below: settings.memoryBytes / 4 * 3) ? Self.readBytes : 0
-        for entry in entries {
-            guard room > 0, case .span(let span) = entry else { break }
+        let refills = request.count
+        while room > 0, let span = unpackedEntry(at: request.count - refills)?.span {
             request.append((nil, span))
             room -= span.bytes
             readAt = now
@@ -272,6 +295,7 @@ final class RowBacklog {
         let time: Int64? =
             switch entries.first ?? later?.first {
             case .span(let span): span.queuedAt
+            case .packed(let spans): spans.unpack(limit: 1).first?.queuedAt
             case .rows(let chunk): chunk.firstQueuedAt
             case nil: nil
             }
@@ -281,8 +305,8 @@ final class RowBacklog {
     /// Drops the first row or span for lack of room.
     /// - Returns: false if there is none, or it is to stay.
     func dropFirst(if isExcess: (RowPlace) -> Bool) -> Bool {
-        guard let entry = entries.first else { return false }
-        switch entry {
+        switch unpackedEntry(at: 0) {
+        case nil, .packed: return false
         case .span(let span):
             guard isExcess(span.first) else { return false }
             ledger.drop(span)
@@ -307,6 +331,9 @@ final class RowBacklog {
             switch entry {
             case .span(let span):
                 ledger.withdraw(span)
+                return nil
+            case .packed(let spans):
+                for span in spans.unpack() { ledger.withdraw(span) }
                 return nil
             case .rows(let chunk):
                 chunk.filter { frame in

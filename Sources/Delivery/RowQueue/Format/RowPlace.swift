@@ -32,7 +32,7 @@ package struct RowSpan: Sendable {
     /// Monotonic nanoseconds; 0 if only the rows themselves tell.
     package let queuedAt: Int64
     /// A bit for each row, by its distance from the first.
-    private var rows: UInt64 = 1
+    var rows: UInt64 = 1
     private var size: UInt32
     private let useIndex: UInt32
 
