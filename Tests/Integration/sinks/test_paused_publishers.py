@@ -50,6 +50,20 @@ def pings(node) -> tuple[int, int]:
     return metrics["packets.pingreq.received"], metrics["packets.pingresp.sent"]
 
 
+@pytest.fixture
+def paho_resumes_partial_frames(monkeypatch):
+    """Paho 2.1 loses a packet when a full socket takes only a part of a WebSocket frame."""
+    send = paho._WebsocketWrapper.send
+
+    def send_or_wait(wrapper, data):
+        if sent := send(wrapper, data):
+            return sent
+        raise BlockingIOError
+
+    monkeypatch.setattr(paho._WebsocketWrapper, "send", send_or_wait)
+
+
+@pytest.mark.usefixtures("paho_resumes_partial_frames")
 @pytest.mark.parametrize("transport", ["tcp", "ssl", "ws"])
 @pytest.mark.parametrize("qos, count", [(1, 300), (0, 3000)], ids=["window", "flood"])
 def test_paho_stays_connected(sluice, faulty_receiver, certificates, transport, qos, count):
