@@ -206,7 +206,7 @@ def is_asleep(broker) -> bool:
 
 def test_a_full_sink_that_waits_for_a_request_after_an_edit_does_not_spin(sluice, client, faulty_receiver):
     receiver = faulty_receiver(lambda request, number: "hang")
-    rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad").replace("max_bytes: 64MB", "max_bytes: 1MB")
+    rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad").replace("max_bytes: 64MB", "max_bytes: 1MB, on_full: drop_oldest")
     broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
     pauses = iter(range(300, 100, -1))
