@@ -15,7 +15,9 @@ import Testing
         var isGrowing = true
         while exchange(&isGrowing, with: false) {
             for index in sizes.indices
-            where !limits.room(used: used, freeBytes: Self.disk - used.queueBytes).isFilled(by: sizes[index]) {
+            where !limits.room(used: used, freeBytes: Self.disk - used.queueBytes, backlogs: queues).isFilled(
+                by: sizes[index])
+            {
                 sizes[index] = sizes[index] + Room(bytes: entryBytes, entries: 1)
                 used.queueBytes += entryBytes
                 used.entries += 1
@@ -38,9 +40,10 @@ import Testing
 
     @Test func `a hundred dead destinations leave part of the disk free`() {
         #expect(fill(queues: 100, entryBytes: 256 << 10).allSatisfy { $0 == 1 })
+        #expect(fill(queues: 100, entryBytes: 16 << 10, BudgetLimits(diskBytes: 400 << 20)).allSatisfy { $0 == 0 })
         var used = StoreUsage()
         used.queueBytes = 900 << 20
-        #expect(BudgetLimits().room(used: used, freeBytes: 96 << 20).bytes == 6 << 20)
+        #expect(BudgetLimits().room(used: used, freeBytes: 96 << 20, backlogs: 1).bytes == 6 << 20)
     }
 
     @Test func `many offline sessions leave a fifth of the budget to the actions`() {

@@ -71,7 +71,7 @@ final class RuleEvaluator {
                 // The events about a message depend on the node, and must not share the ids of its rows.
                 if kind != .notice { key = repeated.key }
             }
-            record.isQoS0 = message.traits.qos == 0
+            record.isQoS0 = kind == .message && message.traits.qos == 0 && !message.traits.isUnacknowledged
             record.isExpendable =
                 kind != .message || message.traits.qos == 0 || message.traits.isUnacknowledged
         } else {

@@ -207,13 +207,15 @@ final class RuleFailures {
             writer.kind == .result || writer.kind == .message && (message.traits.qos > 0 || rule.loadError != nil)
         else { return }
         // A replay removes the dead letter that this one replaces.
-        let isAcknowledged = writer.kind == .result || message.traits.qos > 0
+        let isAcknowledged = writer.kind == .result || message.traits.qos > 0 && !message.traits.isUnacknowledged
         let admission =
             replay == nil
             ? rule.letters.admit(bytes: message.payload.count, of: rule.id, isAcknowledged: isAcknowledged) : .accepted
         switch admission {
         case .disabled: return
-        case .overLimit: return writer.tracer.note(rule, letter: nil, "over max_bytes_per_rule")
+        case .overLimit:
+            let limit = rule.letters.store.maxBytes == .max ? "its share of the budget" : "max_bytes_per_rule"
+            return writer.tracer.note(rule, letter: nil, "over \(limit)")
         case .accepted: break
         }
         var record = writer.record

@@ -93,7 +93,7 @@ package enum DeadLetterOperations {
         package var error: String
         package var response: String
 
-        package var isOfRule: Bool { sink.hasPrefix(DeadLetter.sink(ofRule: "")) }
+        package var isOfRule: Bool { DeadLetter.rule(ofSink: sink) != nil }
     }
 
     package struct Replayed: ControlMessage {

@@ -6,7 +6,7 @@ import Synchronization
 
 /// Measures the node's own queues, and on the session log's leader the replicated ones and the sessions. Any thread.
 ///
-/// `@unchecked Sendable`: `trends` and `sessions` belong to `tasks`, and `latest` has its own lock.
+/// `@unchecked Sendable`: `nextMeasurement`, `trends` and `sessions` belong to `tasks`, and `latest` has its own lock.
 final class QueueMonitor: @unchecked Sendable {
     private struct Key: Hashable {
         let kind: QueueRecord.Kind
@@ -23,7 +23,7 @@ final class QueueMonitor: @unchecked Sendable {
         var key: Key { Key(kind: record.kind, id: record.id, node: record.node) }
     }
 
-    /// Callers share a measurement that is younger than this many milliseconds.
+    /// Callers share a measurement for this many milliseconds, or for twenty times as long as it took.
     private static let reuse: Int64 = 100
     /// A caller waits this many milliseconds for a new measurement, and then takes one that is at most ``maxAge`` old.
     private static let wait = 700
@@ -33,6 +33,7 @@ final class QueueMonitor: @unchecked Sendable {
     private let queues: RowQueues
     private let tasks: any TaskQueue
     private let latest = Mutex<(list: Result<QueueList, ControlError>, at: Int64)?>(nil)
+    private var nextMeasurement = Int64.min
     private var trends: [Key: QueueTrend] = [:]
     private var sessions: (backlog: SessionBacklog, at: Int64)?
 
@@ -47,9 +48,12 @@ final class QueueMonitor: @unchecked Sendable {
         let done = node.runtime.makeSemaphore()
         tasks.async { [self] in
             defer { done.signal() }
-            guard latest.withLock({ $0.map { node.runtime.now - $0.at >= Self.reuse } ?? true }) else { return }
+            let start = node.runtime.now
+            guard start >= nextMeasurement else { return }
             let list = Result { () throws(SinkFailure) in try measure() }.mapError { ControlError(.failed, $0.reason) }
-            latest.withLock { $0 = (list, node.runtime.now) }
+            let end = node.runtime.now
+            nextMeasurement = end + min(max(Self.reuse, 20 * (end - start)), Self.maxAge / 2)
+            latest.withLock { $0 = (list, end) }
         }
         done.wait(milliseconds: Self.wait)
         guard let known = latest.withLock({ $0 }), node.runtime.now - known.at <= Self.maxAge else {

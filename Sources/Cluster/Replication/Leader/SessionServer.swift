@@ -36,7 +36,7 @@ final class SessionServer {
     /// The runs that this leader has fenced since they became unfit.
     private var relieved: Set<UInt64> = []
     private var announced: (announcement: Announcement, at: Int64)?
-    /// Nil until this leader has proposed one.
+    /// The sessions' room that this leader has proposed last; nil before its first proposal.
     private var proposedRoom: Room?
     /// On a lone node, updates wait until the WAL has their round.
     private var held: Deque<(sequence: UInt64, message: OutputBuffer, endpoint: Endpoint)> = []

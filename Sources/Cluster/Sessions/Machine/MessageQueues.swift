@@ -130,7 +130,7 @@ final class MessageQueues {
         if session.queue.exceeds(state.room) { displace(in: session, beyond: state.room, by: publish) }
     }
 
-    /// The sessions of one broadcast filter share the room of one queue. Their messages are on disk once, so only the
+    /// The offline sessions of one broadcast filter share the room of one queue. Their messages are on disk once, so only the
     /// number of entries counts.
     private func dropExcess(ofBroadcast publish: Publish) {
         func isOverShare(_ matches: [SubscriptionIndex.Match]) -> Bool {
@@ -138,7 +138,7 @@ final class MessageQueues {
         }
         guard isOverShare(matches) else { return }
         for filter in state.subscriptions.broadcastFilters(on: Bytes(rebasing: publish.body[publish.topic])) {
-            let members = matches.filter { $0.session.subscriptions[filter] != nil }
+            let members = matches.filter { !$0.session.status.isOnline && $0.session.subscriptions[filter] != nil }
             guard isOverShare(members) else { continue }
             let share = Room(bytes: state.room.bytes, entries: state.room.entries / members.count)
             for member in members where member.session.queue.exceeds(share) {

@@ -145,9 +145,9 @@ final class SubscriptionIndex {
 
     /// The filters of at least ``Broadcast/minSessions`` sessions that match the topic, in the same order on all cores.
     func broadcastFilters(on topic: Bytes) -> [[UInt8]] {
-        Set(broadcastFilters.map { Array($0.filter.utf8) })
+        let matching = broadcastFilters.map { Array($0.filter.utf8) }
             .filter { $0.withUnsafeBytes { TopicSyntax.matches(filter: $0, topic: topic) } }
-            .sorted { $0.lexicographicallyPrecedes($1) }
+        return Set(matching).sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     /// By group, the members among which ``choose(_:from:)`` decides, in its order.

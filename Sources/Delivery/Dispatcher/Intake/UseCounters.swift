@@ -20,7 +20,7 @@ struct UseCounters {
         return keys.count - 1
     }
 
-    /// The same for a stored row. One that was written for the action as it is counts for the latest generation of its rule.
+    /// Finds the index for a stored row. A row of the action's current version counts for its rule's latest generation.
     mutating func index(of key: UseKey, isCurrent: Bool) -> Int {
         guard isCurrent else { return index(of: key) }
         return index(

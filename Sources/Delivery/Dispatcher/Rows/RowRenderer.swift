@@ -22,7 +22,7 @@ package struct RowEvent {
     package var isExactlyOnce = false
     /// No acknowledgement depends on its rows, so a buffer that is far beyond its bound drops them.
     package var isExpendable = false
-    /// It is about a QoS 0 message, so a full buffer with `on_full: refuse` drops its rows.
+    /// The event is a client's QoS 0 message and not a will, so a full buffer with `on_full: refuse` drops its rows.
     package var isQoS0 = false
     /// Unless 0, the shared log takes the row only from the holder of this session; see ``HolderCondition``.
     package var requiredEpoch: UInt64 = 0

@@ -92,7 +92,7 @@ package final class SinkHandle: Sendable {
     /// Whether QoS 1 and 2 messages are refused because its queue is full. See ``FullQueues/version``.
     package var isFull: Bool { version.settings.onFull == .refuse && control.isFull }
 
-    /// Whether they are refused because its rows cannot be replicated.
+    /// Whether QoS 1 and 2 messages are refused because its rows cannot be replicated.
     package var refusesRows: Bool { requiresReplication && queue.refusesRows }
 
     /// Whether they have to wait until earlier rows are in the shared log.

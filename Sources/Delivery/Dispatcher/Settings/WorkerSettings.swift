@@ -25,7 +25,7 @@ package enum DeliveryOrder: Sendable {
 
 /// What happens to rows when the buffer is full.
 package enum FullPolicy: String, Sendable, CaseIterable {
-    /// QoS 1 and 2 messages are refused until the buffer is four fifths full, and the rows of QoS 0 messages are dropped.
+    /// QoS 1 and 2 messages are refused, and the rows of QoS 0 messages are dropped.
     case refuse
     case dropOldest = "drop_oldest"
     case dropNewest = "drop_newest"

@@ -159,7 +159,7 @@ final class WorkerControl: QueueReader {
     var isSending: Bool { state.withLock { $0.isSending } }
     var maxBytes: Int { state.withLock { $0.orders.version.settings.maxBytes } }
     var refusesMessages: Bool { isFull && state.withLock { $0.orders.version.settings.onFull == .refuse } }
-    /// It says nothing about a buffer that drops rows.
+    /// Whether the queue is full here or at a sender. With a policy that drops rows, the value has no meaning.
     var isFull: Bool { inbox.isCongested || queue.isFullElsewhere }
 
     var senderPolicy: SenderPolicy { state.withLock { $0.orders.version }.settings.senderPolicy }

@@ -19,13 +19,15 @@ package struct BudgetLimits: Sendable {
     /// - Parameters:
     ///   - used: by the node's stores together.
     ///   - freeBytes: of their disk.
-    func room(used: StoreUsage, freeBytes: Int) -> Room {
+    ///   - backlogs: the number of actions and rules that have entries, which share that little.
+    func room(used: StoreUsage, freeBytes: Int, backlogs: Int) -> Room {
+        let parts = max(1, backlogs)
         // The last fifth is for snapshots, compaction and the Raft logs.
         let available = (freeBytes + used.queueBytes + used.deadBytes) / 5 * 4
-        var bytes = min(max(available - used.queueBytes, freeBytes / 16), freeBytes / 5 * 4)
-        if let diskBytes { bytes = min(bytes, max(diskBytes - used.queueBytes, diskBytes / 64)) }
+        var bytes = min(max(available - used.queueBytes, freeBytes / 16 / parts), freeBytes / 5 * 4)
+        if let diskBytes { bytes = min(bytes, max(diskBytes - used.queueBytes, diskBytes / 64 / parts)) }
         let entries = memoryBytes / Self.memoryPerEntry
-        return Room(bytes: bytes, entries: max(entries - used.entries, entries / 64))
+        return Room(bytes: bytes, entries: max(entries - used.entries, entries / 64 / parts))
     }
 
     /// What one session's queue is compared with. However many sessions have a backlog, they leave a fifth of their

@@ -51,7 +51,7 @@ package final class QueueBudget: Sendable {
         // A full disk refuses messages itself. A budget of nothing would drop the sessions' queues when it has room again.
         if !disk.contains(nil), let free = disk.compactMap(\.self).min() {
             let used = (logs.local.store.withStore(\.usage) ?? StoreUsage()) + (shared ?? StoreUsage())
-            new.local = limits.room(used: used, freeBytes: free).rounded
+            new.local = limits.room(used: used, freeBytes: free, backlogs: usage.count).rounded
         }
         // The copy that a core is fetching takes room for a while.
         if shared != nil, !logs.shared.conditions.contains(.catchingUp) { new.report.room = new.local }
@@ -91,9 +91,8 @@ package final class QueueBudget: Sendable {
     }
 
     private func updateRules(_ local: [String: Room], _ shared: [String: Room], _ state: State) -> [QueueUsage] {
-        let prefix = DeadLetter.sink(ofRule: "")
-        let usage = local.merging(shared, uniquingKeysWith: +).filter { $0.key.hasPrefix(prefix) }.map { sink, size in
-            let id = String(sink.dropFirst(prefix.count))
+        let usage = local.merging(shared, uniquingKeysWith: +).compactMap { sink, size -> QueueUsage? in
+            guard let id = DeadLetter.rule(ofSink: sink) else { return nil }
             let free = Self.room(state, isLocal: local[sink] != nil, isShared: shared[sink] != nil)
             return QueueUsage(
                 kind: .rule, id: id, rows: size.entries, bytes: size.bytes,

@@ -10,19 +10,35 @@ struct DeadLetterIndex {
         var count = 0
         /// Its first dead letter is the first of all that exist from this number on.
         var first: UInt64 = 0
-        /// Its part of the bytes of all dead letters is its part of the weights.
-        var weight = 0.0
+        /// The size of their rows and responses.
+        fileprivate var weight = 0.0
+        /// An estimate of their size on disk, which ``DeadLetterIndex/tallies(of:)`` sets.
+        var bytes = 0
     }
 
     /// Consecutive dead letters of one queue, in ascending order, with its index in ``tallies``.
     private var runs: [(first: UInt64, tally: Int)] = []
     private var indexes: [Owner: Int] = [:]
     /// As of the last ``recount(_:)``, with the dead letters that were added since.
-    private(set) var tallies: [Tally] = []
+    private var tallies: [Tally] = []
     /// Dead letters from this number on are not indexed yet.
-    private(set) var end: UInt64 = 0
+    var end: UInt64 = 0
+    /// Monotonic milliseconds of the last ``recount(_:)``.
+    var countedAt = Int64.min / 2
 
     var count: Int { tallies.reduce(0) { $0 + $1.count } }
+
+    /// Divides the indexed part of the stored size among the queues that have dead letters.
+    func tallies(of stored: Room) -> [Tally] {
+        let found = tallies.filter { $0.count > 0 }
+        let indexedBytes = Double(stored.bytes) * min(1, Double(count) / Double(max(1, stored.entries)))
+        let weight = found.reduce(0) { $0 + $1.weight }
+        return found.map { tally in
+            var tally = tally
+            tally.bytes = Int(indexedBytes * tally.weight / max(1, weight))
+            return tally
+        }
+    }
 
     mutating func add(_ letter: DeadLetter, at position: UInt64) {
         assert(position >= end, "Dead letters are indexed once, in ascending order.")

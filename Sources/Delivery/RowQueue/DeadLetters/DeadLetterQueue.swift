@@ -88,7 +88,7 @@ package final class DeadLetterQueue: Sendable {
             for queue in source.ruleQueues { sum[queue.sink, default: 0] += queue.count }
             defer { countDamaged(in: source) }
             let tallies = try indexes.withLock { indexes throws(SinkFailure) in
-                try self.tallies(in: source, &indexes, until: deadline, isExact: true)
+                try self.tallies(in: source, &indexes, until: deadline)
             }
             for tally in tallies {
                 let (owner, count) = (tally.owner, tally.count)
@@ -112,18 +112,16 @@ package final class DeadLetterQueue: Sendable {
         guard free.scaled(by: 1 / 64).isFilled(by: total) else { return sizes }
         let deadline = logs.runtime.now + 10
         // The last tallies apply while a command has the index, or a read fails, which the store reports.
-        let fresh = indexes.withLockIfAvailable { try? self.tallies(in: source, &$0, until: deadline, isExact: false) }
+        let fresh = indexes.withLockIfAvailable { try? self.tallies(in: source, &$0, until: deadline) }
         let tallies = lastTallies.withLock { last in
             if case let fresh?? = fresh { last[isShared] = fresh }
             return last[isShared] ?? []
         }
-        let (count, weight) = tallies.reduce((0, 0.0)) { ($0.0 + $1.count, $0.1 + $1.weight) }
         for tally in tallies {
             guard let entry = source.entry(key: tally.owner.key, sink: tally.owner.sink), entry.removedAt == nil else {
                 continue
             }
-            let size = Room(
-                bytes: total.scaled(by: tally.weight / weight).bytes, entries: total.entries * tally.count / count)
+            let size = Room(bytes: tally.bytes, entries: tally.count)
             sizes[entry.action.id] = (sizes[entry.action.id] ?? .zero) + size
         }
         return sizes
@@ -139,45 +137,48 @@ package final class DeadLetterQueue: Sendable {
         }
         guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return ofRules }
         let tallies = try indexes.withLock { indexes throws(SinkFailure) in
-            try self.tallies(in: source, &indexes, until: logs.runtime.now + 200, isExact: true)
+            try self.tallies(in: source, &indexes, until: logs.runtime.now + 200)
         }
-        let bytesPerWeight = Double(source.log.store.size(ofQueues: [id]).bytes) / tallies.reduce(0) { $0 + $1.weight }
         return ofRules
             + tallies.map { tally in
                 let entry = source.entry(key: tally.owner.key, sink: tally.owner.sink)
                 return QueuePart(
                     sink: entry.map(source.contents.catalog.shownID) ?? tally.owner.sink, isShared: isShared,
-                    deadLetters: tally.count, bytes: Int(tally.weight * bytesPerWeight),
+                    deadLetters: tally.count, bytes: tally.bytes,
                     oldest: source.timeOfLetter(in: id, from: tally.first))
             }
     }
 
     /// Reads new dead letters until the deadline.
-    /// - Parameter isExact: false to ignore a few removals, since finding their queues visits all dead letters.
     private func tallies(
-        in source: DeadLetterSource, _ indexes: inout [[UInt64]: DeadLetterIndex], until deadline: Int64, isExact: Bool
+        in source: DeadLetterSource, _ indexes: inout [[UInt64]: DeadLetterIndex], until deadline: Int64
     ) throws(SinkFailure) -> [DeadLetterIndex.Tally] {
         guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return [] }
         let name = [source.log.isShared ? logs.shared.clusterID | 1 : 0, id]
         var index = indexes.removeValue(forKey: name) ?? DeadLetterIndex()
         defer { indexes[name] = index }
+        let end = source.log.store.withStore { $0.ends(of: [id])[id] ?? 0 } ?? 0
         let hasNew = source.log.withQueue(named: ReservedQueue.deadLetters) {
             $0.firstPosition(of: $1, from: index.end)
         }
+        if case .some(.none) = hasNew { index.end = max(index.end, end) }
         if case .some(.some) = hasNew {
             _ = try source.forEachStored(from: index.end) { page in
                 for letter in page { index.add(letter, at: letter.place.position) }
                 return logs.runtime.now < deadline
             }
         }
-        let isOpen: Void? = source.log.withQueue(named: ReservedQueue.deadLetters) { store, queue in
-            let stored = store.size(of: queue).messages
-            let unread = (store.ends(of: [id])[id] ?? 0).subtractingReportingOverflow(index.end).partialValue
-            let removed = index.count + Int(truncatingIfNeeded: unread) - stored
-            guard abs(removed) > (isExact ? 0 : stored / 16) else { return }
-            index.recount { visit in store.forEachNote(in: queue) { position, _ in visit(position) } }
-        }
-        return isOpen == nil ? [] : index.tallies.filter { $0.count > 0 }
+        let now = logs.runtime.now
+        return source.log.withQueue(named: ReservedQueue.deadLetters) { store, queue in
+            let stored = store.size(of: queue)
+            let unread = Int(clamping: store.ends(of: [id])[id] ?? 0) - Int(clamping: index.end)
+            // A count visits all dead letters under the store's lock, so a million get at most one a second.
+            if index.count + unread != stored.messages, now - index.countedAt >= stored.messages / 1000 {
+                index.countedAt = now
+                index.recount { visit in store.forEachNote(in: queue) { position, _ in visit(position) } }
+            }
+            return index.tallies(of: Room(bytes: stored.bytes, entries: stored.messages))
+        } ?? []
     }
 
     /// The removed actions that this node knows of.

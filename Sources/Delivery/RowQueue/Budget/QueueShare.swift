@@ -1,0 +1,21 @@
+/// Where an action's queue stands against its share of the budget. Pure.
+package struct QueueShare: Sendable, Equatable {
+    /// About what a stored row takes on disk besides its frame.
+    private static let rowOverhead = 64
+
+    /// The bytes that the queue's rows may take beside its dead letters.
+    package private(set) var bytes = Room.unlimited.bytes
+    /// The queue is as large as what is still free.
+    package private(set) var isReached = false
+    /// The queue is twice as large as what is still free.
+    package private(set) var isExceeded = false
+
+    package init() {}
+
+    mutating func update(rows: Room, letters: Room, free: Room) {
+        let size = rows + letters
+        bytes = max(0, free.capacity(of: size) - letters.bytes - Self.rowOverhead * rows.entries)
+        isReached = free.scaled(by: isReached ? 31 / 32 : 1).isFilled(by: size)
+        isExceeded = free.scaled(by: 2).isFilled(by: size)
+    }
+}
