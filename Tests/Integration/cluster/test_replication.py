@@ -7,15 +7,14 @@ import contextlib
 import random
 import subprocess
 import time
-from pathlib import Path
 
 import pytest
 
 from support.broker import merge
 from support.cluster import cores, name, rule_ids, wait_for_nodes, wait_for_session_log
+from support.disk import own_disk
 from support.faults import TAKEN_OVER, heal, separate
 from support.mqtt import Client, Closed, unique
-from support.namespaces import namespaces
 from support.nginx import PROGRAM, STREAM
 from support.replication import (
     PERSISTENT,
@@ -51,10 +50,7 @@ def start_site(cluster):
             settings = merge(UNLIMITED, config or {})
             nodes = [cluster(f"n{number}", config=settings, run=False) for number in (1, 2, 3)]
             for node in nodes if small_disks else []:
-                node.data.mkdir()
-                mount = f"mount -t tmpfs -o size=192m none {node.data}"
-                node.wrapper, pid = stack.enter_context(namespaces("--mount", mount))
-                node.data = Path(f"/proc/{pid}/root{node.data}")
+                stack.enter_context(own_disk(node, 192))
             nodes.append(cluster("r4", role="replicant", config=settings, run=False))
             for node in nodes:
                 node.launch()
@@ -161,10 +157,7 @@ def test_a_core_behind_the_raft_log_copies_a_store_that_is_whole(cluster, topic)
 
 @contextlib.contextmanager
 def core_on_small_disk(cluster, others, megabytes, config=None):
-    node = cluster("small", config=config, run=False)
-    node.data.mkdir()
-    with namespaces("--mount", f"mount -t tmpfs -o size={megabytes}m none {node.data}") as (node.wrapper, pid):
-        node.data = Path(f"/proc/{pid}/root{node.data}")
+    with own_disk(cluster("small", config=config, run=False), megabytes) as node:
         node.start(60).ask("cluster join", others[0].mesh, timeout=60)
         wait_for_nodes([*others, node], len(others) + 1)
         yield node
