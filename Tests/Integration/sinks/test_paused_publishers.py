@@ -98,7 +98,7 @@ def test_paho_stays_connected(sluice, faulty_receiver, certificates, transport, 
 def test_a_pause_before_a_message_answers_each_ping_once(sluice, client, faulty_receiver):
     outage = Outage(sluice, faulty_receiver)
     client(outage.node, "large").publish("r", message(0, 300_000), qos=1)
-    wait_for(lambda: outage.node.sink(SINK)["queuing_bytes"] > 300_000)
+    wait_for(lambda: len(outage.receiver.seen) > 1, what="a retry, by which the worker has counted the row")
     device = client(outage.node, "device")
     # The payload looks like PINGREQs, and the second PINGREQ is split.
     first = device.publish_packet("r", message(0, 0), qos=1, identifier=1)
@@ -115,7 +115,7 @@ def test_a_pause_before_a_message_answers_each_ping_once(sluice, client, faulty_
 def test_a_paused_publisher_that_closes_keeps_its_messages(sluice, client, faulty_receiver):
     outage = Outage(sluice, faulty_receiver)
     client(outage.node, "large").publish("r", message(0, 70_000), qos=1)
-    wait_for(lambda: outage.node.sink(SINK)["queuing_bytes"] > 70_000)
+    wait_for(lambda: len(outage.receiver.seen) > 1, what="a retry, by which the worker has counted the row")
     device = client(outage.node, "device")
     device.publish("r", message(0, 0), qos=1)
     device.send(b"".join(device.publish_packet("r", message(number, 0)) for number in range(1, 50)))
