@@ -56,13 +56,13 @@ def test_a_growing_queue_has_a_forecast_and_an_alarm_at_half_and_another_when_it
     receiver = faulty_receiver()
     receiver.stop()
     port = free_port()
-    rules = {"hook.yaml": webhook_rule("hook", "h/#", receiver.url).replace("64MB", "1MB")}
+    rules = {"hook.yaml": webhook_rule("hook", "h/#", receiver.url).replace("64MB", "128KB")}
     node = sluice({"prometheus": {"listen": f"127.0.0.1:{port}"}}, rules)
     publisher = client(node)
 
     def grow(until):
         def step():
-            publisher.publish_all("h/a", [ROW] * 5, 1)
+            publisher.publish_all("h/a", [ROW], 1)
             return until()
 
         return wait_for(step, 60)
@@ -71,15 +71,15 @@ def test_a_growing_queue_has_a_forecast_and_an_alarm_at_half_and_another_when_it
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as page:
         assert b"sluice_queue_full_in_seconds{" in page.read()
     [queue] = queues(node, "action")
-    publisher.publish_all("h/a", [ROW] * max(0, 600_000 * queue["rows"] // queue["bytes"] - queue["rows"]), 1)
+    publisher.publish_all("h/a", [ROW] * max(0, 80_000 * queue["rows"] // queue["bytes"] - queue["rows"]), 1)
     assert "full in " in wait_for(lambda: alarm(node, "queue_half_full:http:hook"))["cause"]
 
-    publisher.send(b"".join(publisher.publish_packet("h/a", ROW, 0) for _ in range(20_000)))
+    publisher.send(b"".join(publisher.publish_packet("h/a", ROW, 0) for _ in range(2000)))
     assert "Fix or speed up the receiver" in wait_for(lambda: alarm(node, "queue_full:http:hook"))["remedy"]
     assert "queue_half_full:http:hook" not in alarms(node)
-    assert "QoS 1 and 2 messages are refused" in node.ask("actions show", "http:hook")["health"]["message"]
+    assert "QoS 1 and 2 messages are refused" in node.ctl_json("actions", "show", "http:hook")["health"]["message"]
     faulty_receiver(port=receiver.port)
-    wait_for(lambda: not any(each.startswith("queue_") for each in alarms(node)), 60)
+    wait_for(lambda: not any(each.startswith("queue_") for each in alarms(node)), 60, lambda: queues(node, "action"))
 
 
 def test_an_alarm_lasts_while_dead_letters_exist(sluice, client, faulty_receiver):
@@ -118,7 +118,9 @@ def test_many_offline_sessions_are_a_short_list_and_one_alarm(sluice, client):
 
 
 def test_every_node_lists_a_replicated_queue_once_and_says_what_is_missing(cluster, client):
-    rules = FAILING | dead_webhook() | {"log.yaml": file_rule("log", "h/#")}
+    # A rule's dead letters are replicated if its action's rows are.
+    failing = {"bad.yaml": FAILING["bad.yaml"].replace('"bad"}', '"bad", actions: ["http:hook"]}')}
+    rules = failing | dead_webhook() | {"log.yaml": file_rule("log", "h/#")}
     nodes = cores(cluster, "a", "b", "c", rules=rules)
     device = client(nodes[0], "device", **PERSISTENT)
     device.subscribe("h/#", qos=1)
