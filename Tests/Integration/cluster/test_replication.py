@@ -168,8 +168,9 @@ def core_on_small_disk(cluster, others, megabytes, config=None):
 def test_an_outdated_store_is_deleted_first_only_if_the_copy_does_not_fit_beside_it(cluster, topic, disk_mb):
     nodes = cores(cluster, "n1", "n2", config=SHORT_LOG)
     with core_on_small_disk(cluster, nodes, disk_mb, SHORT_LOG) as small:
-        # Two queues get a third of the budget each.
-        topics, payloads = [f"{topic}/a", f"{topic}/b"], [b"%4d" % number * 25_000 for number in range(600)]
+        # The queues take 105 MB together, and each stays below its share.
+        topics = [f"{topic}/{number}" for number in range(7)]
+        payloads = [b"%4d" % number * 25_000 for number in range(150)]
         sessions = [leave_session(nodes[0], each) for each in topics]
         for each in topics:
             publish(nodes[0], each, payloads)
@@ -194,7 +195,7 @@ def test_an_outdated_store_is_deleted_first_only_if_the_copy_does_not_fit_beside
         recover = [small.program, "ctl", "cluster", "recover", "--keep", name(small), "--config", small.config]
         subprocess.run([*small.wrapper, *recover], env=small.environment, check=True, capture_output=True)
         small.start(60)
-        assert [resume(small, session, len(payloads)) for session in sessions] == [payloads, payloads]
+        assert [resume(small, session, len(payloads)) for session in sessions] == [payloads] * len(sessions)
 
 
 def test_the_raft_log_takes_a_small_part_of_a_small_disk(cluster, topic):
