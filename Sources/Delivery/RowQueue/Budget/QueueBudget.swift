@@ -80,11 +80,15 @@ package final class QueueBudget: Sendable {
         let reader = queue.reader
         reader?.follow(queue.share)
         var size = rows + allLetters
-        if let health = reader?.health, health.memoryRows > 0 {
+        let health = reader?.health ?? QueueHealth()
+        if health.memoryRows > 0 {
             size = Room(bytes: max(size.bytes, health.bytes), entries: size.entries + health.memoryRows)
         }
         guard size.entries > 0 else { return nil }
-        let capacity = min(free.capacity(of: size), reader.map { $0.maxBytes + allLetters.bytes } ?? .max)
+        // `max_bytes` applies to the rows as the worker counts them, which may be without their records' overhead.
+        let overhead = health.bytes > rows.bytes / 3 ? max(1, Double(rows.bytes) / Double(health.bytes)) : 1
+        let limit = Int(Double(reader?.maxBytes ?? Room.unlimited.bytes) * overhead) + allLetters.bytes
+        let capacity = min(free.capacity(of: size), limit)
         return QueueUsage(
             kind: .action, id: queue.action.id, rows: size.entries, bytes: size.bytes, capacity: capacity,
             isFull: reader?.refusesMessages == true)
