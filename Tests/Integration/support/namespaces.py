@@ -12,8 +12,10 @@ def namespaces(kinds: str, script: str):
 
     Gives the command that runs something there, and a process that is there. Skips the test where the system does not permit them.
     """
+    # The holder waits for the end of its input, so it outlasts a long test, but not the test's process.
     holder = subprocess.Popen(
-        ["unshare", "--map-root-user", *kinds.split(), "sh", "-c", f"{script} && echo there && exec sleep 600"], stdout=subprocess.PIPE)
+        ["unshare", "--map-root-user", *kinds.split(), "sh", "-c", f"{script} && echo there && exec cat"],
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     try:
         if not holder.stdout.readline():
             pytest.skip("namespaces of their own are not permitted")
