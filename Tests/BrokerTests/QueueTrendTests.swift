@@ -47,7 +47,9 @@ struct QueueTrendTests {
     }
 
     @Test mutating func `a full queue that accepts some rows keeps its alarm`() {
-        for (seconds, fill, expected) in [(1, 0.99, false), (1, 1, true), (3, 0.99, true), (3, 0.99, false)] {
+        for (seconds, fill, expected) in [
+            (1, 0.99, false), (1, 1, true), (20, 0.99, true), (20, 0.99, false), (1, 1, true), (1, 0.5, false),
+        ] {
             run(seconds: seconds, fill: fill)
             #expect(trend.hasRecentlyRefused == expected)
         }

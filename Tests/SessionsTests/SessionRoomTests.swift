@@ -20,14 +20,21 @@ import Testing
         #expect(try nodes.bodies() == ["t2", "t3", "t4", "t5"])
     }
 
-    @Test func `a queue yields gradually when its share shrinks, and keeps its newest message`() throws {
+    @Test func `a queue keeps its size when its share shrinks`() throws {
         try nodes.connect()
-        for number in 1...4 { try nodes.send(nodes.publish("t\(number)")) }
+        for number in 1...3 { try nodes.send(nodes.publish("t\(number)")) }
         try nodes.apply(.room(Room(bytes: 0, entries: 0)))
-        try nodes.send(nodes.publish("t5"))
+        for number in 4...5 { try nodes.send(nodes.publish("t\(number)")) }
         #expect(try nodes.bodies() == ["t3", "t4", "t5"])
-        for number in 6...9 { try nodes.send(nodes.publish("t\(number)")) }
-        #expect(try nodes.bodies() == ["t9"])
+        try nodes.send(nodes.publish("t6 is larger than all others"))
+        #expect(try nodes.bodies() == ["t6 is larger than all others"])
+    }
+
+    @Test func `an online client that acknowledges nothing is held to its share too`() throws {
+        try nodes.connect { ($0.isOnline, $0.maxInflight, $0.window) = (true, 3, 3) }
+        try nodes.apply(.room(Room(bytes: 10, entries: 100)))
+        for number in 1...9 { try nodes.send(nodes.publish("t\(number)")) }
+        #expect(try nodes.bodies() == ["t1", "t2", "t3", "t8", "t9"])
     }
 
     @Test func `the sessions of a broadcast filter share one queue's room, and take none from a back end`() throws {

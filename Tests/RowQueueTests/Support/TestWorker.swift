@@ -11,6 +11,7 @@ final class TestWorker: QueueReader, @unchecked Sendable {
     typealias Row = (number: Int, place: RowPlace)
 
     let sinkID = "test"
+    let isStored = true
     let maxBytes = Room.unlimited.bytes
     private(set) var share = QueueShare()
     let senderPolicy: SenderPolicy

@@ -68,7 +68,9 @@ final class QueueMonitor: @unchecked Sendable {
         let clock = node.runtime.read()
         // A count of 100,000 sessions is repeated every ten seconds.
         let isDue = sessions.map { clock.now - $0.at >= $0.backlog.visited / 10 } ?? true
-        if !isLeading || isDue { sessions = (isLeading ? node.sessionBacklog() : nil).map { ($0, clock.now) } }
+        if !isLeading { sessions = nil }
+        // The last count applies while the log's thread is too busy to answer, so that no alarm ends for that reason.
+        if isLeading, isDue, let backlog = node.sessionBacklog() { sessions = (backlog, clock.now) }
         samples += sessions?.backlog.queues.map { Self.sample($0, wall: clock.wall) } ?? []
 
         let known = exchange(&trends, with: [:])

@@ -20,8 +20,8 @@ package struct QueueTrend: Sendable {
     private static let step: Int64 = 3000
     /// A queue that is half full for a shorter time is only absorbing a burst.
     private static let alarmDelay: Int64 = 2000
-    /// A slow receiver lets a full queue accept some rows, which must not end its alarm.
-    private static let fullHold: Int64 = 5000
+    /// A slow receiver lets a full queue accept some rows, which must not end its alarm while it is nearly full.
+    private static let fullHold: Int64 = 30_000
 
     /// Nil until the queue has been measured for ``step``.
     package private(set) var growth: Growth?
@@ -48,6 +48,7 @@ package struct QueueTrend: Sendable {
         halfFullSince = fill >= (isHalfFull ? 0.4 : 0.5) ? halfFullSince ?? now : nil
         isHalfFull = halfFullSince.map { now - $0 >= Self.alarmDelay } ?? false
         if isRefusing { fullUntil = now + Self.fullHold }
+        if fill < 0.75 { fullUntil = .min }
         hasRecentlyRefused = now < fullUntil
     }
 

@@ -127,7 +127,7 @@ final class MessageQueues {
     private func dropExcess(of session: SessionState, _ publish: Publish) {
         let limit = Room(bytes: Int(clamping: publish.maxBytes), entries: Int(publish.maxMessages))
         if session.queue.exceeds(limit) { drop(from: session, beyond: limit) }
-        if session.queue.exceeds(state.room) { displace(in: session, beyond: state.room, by: publish) }
+        if session.queue.exceeds(state.room) { displace(in: session, beyond: state.room) }
     }
 
     /// The offline sessions of one broadcast filter share the room of one queue. Their messages are on disk once, so only the
@@ -141,34 +141,41 @@ final class MessageQueues {
             let members = matches.filter { !$0.session.status.isOnline && $0.session.subscriptions[filter] != nil }
             guard isOverShare(members) else { continue }
             let share = Room(bytes: state.room.bytes, entries: state.room.entries / members.count)
-            for member in members where member.session.queue.exceeds(share) {
-                displace(in: member.session, beyond: share, by: publish)
+            for member in members where member.session.queue.exceeds(share) && !member.session.queue.exceeds(state.room)
+            {
+                displace(in: member.session, beyond: share)
             }
         }
     }
 
-    /// A new message displaces up to twice its size. So a queue yields room gradually, and a disk that is short for a
-    /// moment does not empty it.
-    private func displace(in session: SessionState, beyond share: Room, by publish: Publish) {
-        let queue = (bytes: session.queue.bytes, count: session.queue.count)
+    /// The newest message takes the place of the oldest ones, so the queue stops growing. It does not shrink, which would
+    /// lose more messages than the budget requires.
+    private func displace(in session: SessionState, beyond share: Room) {
+        let count = session.queue.count
         let limit = Room(
-            bytes: max(share.bytes, queue.bytes - 2 * publish.body.count, publish.body.count),
-            entries: max(share.entries, queue.count - 2, 1))
-        drop(from: session, beyond: limit)
+            bytes: max(share.bytes, session.queue.bytes - session.queue[count - 1].note.size),
+            entries: max(share.entries, count - 1))
+        drop(from: session, sparing: 1) { session.queue.exceeds(limit) }
     }
 
-    /// Drops the oldest messages that the holder cannot have sent.
+    /// The user's limits apply to the messages that are not in flight.
     private func drop(from session: SessionState, beyond limit: Room) {
         let status = session.status
         let sent = session.queue.count(below: status.sentBelow)
         let inflight = max(sent, status.isOnline ? min(Int(status.maxInflight), session.queue.count) : 0)
         let inflightBytes = session.queue.bytes > limit.bytes ? session.queue.bytes(ofFirst: inflight) : 0
-        let first = max(sent, session.windowCount)
-        while first < session.queue.count,
+        drop(from: session, sparing: 0) {
             session.queue.count - inflight > limit.entries || session.queue.bytes - inflightBytes > limit.bytes
-        {
+        }
+    }
+
+    /// Drops the oldest messages that the holder cannot have sent.
+    /// - Parameter newest: the number of messages at the end that stay.
+    private func drop(from session: SessionState, sparing newest: Int, while isExcess: () -> Bool) {
+        let first = max(session.queue.count(below: session.status.sentBelow), session.windowCount)
+        while first < session.queue.count - newest, isExcess() {
             let position = session.queue[first].position
-            assert(position >= status.sentBelow, "A message that may have been sent is never dropped.")
+            assert(position >= session.status.sentBelow, "A message that may have been sent is never dropped.")
             state.observer?.dropping(session, position: position)
             _ = remove(position..<position + 1, from: session)
         }

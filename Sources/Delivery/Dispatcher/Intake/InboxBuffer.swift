@@ -31,6 +31,8 @@ struct InboxBuffer {
     /// Since when it is full, so that publishers are refused or wait; 0 if it is not, or drops rows instead.
     private(set) var congestedSince: Int64 = 0
     private var exceedsMaxBytes = false
+    /// The rows have outgrown the share since the budget was measured.
+    private var outgrowsShare = false
     /// See ``LeaseScanner/localEnds()``. Nil while the worker has no lease for local rows, which then stay in their log.
     var scannedEnds: [Int: UInt64]?
     /// The worker has ended.
@@ -185,7 +187,10 @@ struct InboxBuffer {
         } else if max(heldBytes, queueBytes) > settings.maxBytes {
             exceedsMaxBytes = true
         }
-        if settings.onFull.drops || isClosed || !exceedsMaxBytes && !share.isReached && bytes <= maxUntaken {
+        outgrowsShare = max(heldBytes, queueBytes) > share.diskBytes - (outgrowsShare ? share.diskBytes / 32 : 0)
+        if settings.onFull.drops || isClosed
+            || !exceedsMaxBytes && !outgrowsShare && !share.isReached && bytes <= maxUntaken
+        {
             congestedSince = 0
         } else if congestedSince == 0 {
             congestedSince = now

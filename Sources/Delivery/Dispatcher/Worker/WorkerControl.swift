@@ -157,6 +157,7 @@ final class WorkerControl: QueueReader {
 
     var sinkID: String { state.withLock { $0.orders.version.definition.id } }
     var isSending: Bool { state.withLock { $0.isSending } }
+    var isStored: Bool { state.withLock { $0.orders.version.settings.isStored } }
     var maxBytes: Int { state.withLock { $0.orders.version.settings.maxBytes } }
     var refusesMessages: Bool { isFull && state.withLock { $0.orders.version.settings.onFull == .refuse } }
     /// Whether the queue is full here or at a sender. With a policy that drops rows, the value has no meaning.

@@ -76,8 +76,9 @@ package final class QueueBudget: Sendable {
         let free = Self.room(
             state, isLocal: own.rows > 0 || letters.local != nil,
             isShared: view.sharedRows ?? 0 > 0 || letters.shared != nil)
-        queue.share.update(rows: rows, letters: allLetters, free: free)
         let reader = queue.reader
+        // A buffer in memory has its own limit, so only its dead letters have a share.
+        queue.share.update(rows: rows, letters: allLetters, free: free, limitsRows: reader?.isStored == true)
         reader?.follow(queue.share)
         var size = rows + allLetters
         let health = reader?.health ?? QueueHealth()

@@ -3,7 +3,9 @@ package struct QueueShare: Sendable, Equatable {
     /// About what a stored row takes on disk besides its frame.
     private static let rowOverhead = 64
 
-    /// The bytes that the queue's rows may take beside its dead letters.
+    /// The bytes that the queue's rows may take on disk beside its dead letters.
+    package private(set) var diskBytes = Room.unlimited.bytes
+    /// The bytes that the frames of those rows may take.
     package private(set) var bytes = Room.unlimited.bytes
     /// The queue is as large as what is still free.
     package private(set) var isReached = false
@@ -12,9 +14,10 @@ package struct QueueShare: Sendable, Equatable {
 
     package init() {}
 
-    mutating func update(rows: Room, letters: Room, free: Room) {
+    mutating func update(rows: Room, letters: Room, free: Room, limitsRows: Bool) {
         let size = rows + letters
-        bytes = max(0, free.capacity(of: size) - letters.bytes - Self.rowOverhead * rows.entries)
+        diskBytes = limitsRows ? max(0, free.capacity(of: size) - letters.bytes) : Room.unlimited.bytes
+        bytes = max(0, diskBytes - Self.rowOverhead * rows.entries)
         isReached = free.scaled(by: isReached ? 31 / 32 : 1).isFilled(by: size)
         isExceeded = free.scaled(by: 2).isFilled(by: size)
     }

@@ -6,7 +6,9 @@ package protocol QueueReader: AnyObject, Sendable {
     var sinkID: String { get }
     /// False while its action is disabled or cannot run, and once it is removed and has stopped sending.
     var isSending: Bool { get }
-    /// `buffer.max_bytes`.
+    /// Whether its buffer is on disk.
+    var isStored: Bool { get }
+    /// The action's `buffer.max_bytes`.
     var maxBytes: Int { get }
     /// Whether the queue is full, and its `on_full` is `refuse`.
     var refusesMessages: Bool { get }

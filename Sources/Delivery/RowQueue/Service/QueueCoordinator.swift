@@ -43,6 +43,8 @@ final class QueueCoordinator {
     private var nextPass: Int64 = 0
     private var nextSweep: Int64
     private var nextMeasurement: Int64 = 0
+    /// The ``FullQueues/version`` at the last measurement. A queue that has filled leaves the others less.
+    private var measuredVersion = 0
     private var unreplicatedSince: Int64?
     private var unannouncedSince: Int64?
 
@@ -76,7 +78,8 @@ final class QueueCoordinator {
             summary = pass(isDraining: isDraining(), isStopping: isStopping, endsQuorum: endsQuorum, now: now)
             grown = []
         }
-        if now >= nextMeasurement {
+        if case let version = logs.fullQueues.version, version != measuredVersion || now >= nextMeasurement {
+            measuredVersion = version
             nextMeasurement = now + QueueBudget.interval
             budget.update(registry.queues, peers: peers.reports.values.map(\.budget))
         }
