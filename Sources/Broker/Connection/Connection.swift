@@ -28,7 +28,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     /// Owned by ``session``. [ADR-0016]
     private(set) var unretainedSession: Unmanaged<Session>?
 
-    /// Nil unless a full sink has paused the client recently.
+    /// A connection has a read-ahead buffer only if a full sink has paused the client recently.
     private(set) var readAhead: ReadAhead?
 
     var terms = ConnectTerms()

@@ -8,13 +8,13 @@ import MQTTCodec
 /// answered and nothing else is handled. When that buffer is full, a PINGREQ can no longer arrive, and the client gets a
 /// PINGRESP at intervals instead. [~MQTT5 §3.13]
 final class ReadAhead {
-    /// Milliseconds after which a pause is long enough to read ahead.
+    /// Reading ahead begins when a pause has lasted this many milliseconds.
     static let delay: Int64 = 250
     /// Some clients wait only a few seconds for a PINGRESP, whatever their keep alive is.
     private static let maxInterval: Int64 = 2000
     private static let maxBytes = (connection: 1 << 20, shard: 8 << 20)
 
-    /// Monotonic milliseconds at which ``check(isPaused:)`` is due.
+    /// ``check(isPaused:)`` is due at this time, in monotonic milliseconds.
     var checkAt: Int64
     /// Why the peer has ended the connection, after the buffered input.
     private(set) var endReason: String?
@@ -25,7 +25,7 @@ final class ReadAhead {
     private let reader: PacketReader
     private let writer: PacketWriter
     private let context: ShardContext
-    /// Milliseconds between checks.
+    /// The checks are this many milliseconds apart.
     private let interval: Int64
     private let hasKeepAlive: Bool
     private var buffer = OutputBuffer(capacity: 0)

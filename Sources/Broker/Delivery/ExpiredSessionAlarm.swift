@@ -25,7 +25,7 @@ package final class ExpiredSessionAlarm: Sendable {
         var endsAt = Int64.max
     }
 
-    /// Milliseconds for which the alarm outlasts the last expiry, which cover a long weekend.
+    /// The alarm outlasts the last expiry by this many milliseconds, which cover a long weekend.
     private static let duration: Int64 = 4 * 24 * 3_600_000
     private static let logInterval: Int64 = 60_000
 

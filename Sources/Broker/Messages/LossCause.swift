@@ -23,8 +23,8 @@ package enum LossCause: String, Sendable {
     }
 
     private static let raiseLimits =
-        "raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes; a persistent session without them is limited by "
-        + "queues.disk_budget and queues.memory_budget"
+        "raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes if they are set, and otherwise enlarge the disk or "
+        + "the budgets under queues"
 
     package var remedy: String {
         switch self {

@@ -151,7 +151,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     var shardCount: Int { mailboxes.count }
     var backlog: Int { mailboxes.reduce(0) { max($0, $1.backlog.load(ordering: .relaxed)) } }
     var lacksRetained: Bool { retainedSync?.isComplete == false || missesRetained.load(ordering: .relaxed) }
-    /// At three quarters of the budget, so that fed messages do not displace those that are only in memory. One
+    /// The memory counts as full at three quarters of the budget, so that fed messages displace no others. One
     /// full queue takes half.
     var isMemoryFull: Bool { WaitingMemory.bytes > memoryLimit.load(ordering: .relaxed) / 4 * 3 }
     var wantsGroupMembers: Bool { router.strategy.isFixed }

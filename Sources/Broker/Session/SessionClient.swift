@@ -35,7 +35,7 @@ protocol PersistedSession: AnyObject {
     /// Whether messages are still to be sent or resent.
     var hasWaiting: Bool { get }
     var queuedCount: Int { get }
-    /// False from a session's grant until the leader has reported the length of its queue.
+    /// This is false from a session's grant until the leader has reported the length of its queue.
     var isCounted: Bool { get }
     /// Messages that were in flight on an earlier connection.
     var resendCount: Int { get }

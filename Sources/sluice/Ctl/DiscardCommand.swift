@@ -2,7 +2,7 @@ import ArgumentParser
 import Buffers
 import Control
 
-/// `sluice ctl queues discard`.
+/// Implements `sluice ctl queues discard`.
 struct DiscardCommand: NodeCommand {
     static let configuration = command(
         "discard", "Discard an action's queued rows or a session's queued messages, on all nodes.")

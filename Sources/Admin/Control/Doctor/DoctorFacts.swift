@@ -52,7 +52,7 @@ package struct DoctorFacts: ControlMessage {
         /// Nil if it cannot be read, like the next.
         package var diskFree: Int?
         package var diskTotal: Int?
-        /// By how much `queues.disk_budget` lets the queues grow; 0 if it is not set.
+        /// The queues may grow by this much under `queues.disk_budget`. It is 0 if that key is not set.
         package var bufferGrowth: Int
         /// The same for the archives that have `max_bytes`; nil if their files cannot be listed.
         package var archiveGrowth: Int?

@@ -8,7 +8,7 @@ package enum DiscardOperations {
     package struct Request: ControlMessage {
         /// An action's name, or a client id.
         package var id: String
-        /// Without it, nothing changes and the result is a preview.
+        /// Unless this is true, nothing changes and the result is a preview.
         package var confirm: Bool
 
         package init(id: String, confirm: Bool) {
@@ -34,7 +34,7 @@ package enum DiscardOperations {
     private struct Share: ControlMessage {
         var rows: Int
         var deadLetters: Int
-        /// Whether it includes the replicated rows.
+        /// Whether the node's count includes the replicated rows.
         var isLeader: Bool
     }
 
@@ -124,7 +124,7 @@ package enum DiscardOperations {
     private static let noLeader = ControlError(
         .unavailable, "the session log has no leader, so nothing can be discarded\nNext: sluice ctl cluster status")
 
-    /// Also of an action that is disabled or cannot run.
+    /// An action that is disabled or cannot run has a queue too.
     private static func queue(_ name: String, _ plane: ControlPlane) throws(ControlError) -> ActionQueue {
         let queues = plane.rules.active.runtime.queues.queues.filter { !$0.isRemoved }
         if let queue = queues.first(where: { $0.action.id == name }) { return queue }

@@ -8,7 +8,7 @@ import Synchronization
 /// Raises the alarms of the node's own queues and of the replicated ones, which it gets from the session log's leader.
 /// Its polls also give the queues' growth its samples. Any thread.
 final class QueueAlarms: Sendable {
-    /// Milliseconds.
+    /// The polls are this many milliseconds apart.
     private static let interval = 1000
 
     private let isStopped = Atomic(false)

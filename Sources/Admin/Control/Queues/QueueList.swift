@@ -17,14 +17,14 @@ package struct QueueRecord: ControlMessage {
     package var id: String
     /// The node that alone has this part of the queue; null if the core nodes replicate it.
     @Nullable package var node: String?
-    /// Rows or messages, without the dead letters.
+    /// This counts the rows or messages, and not the dead letters.
     package var rows: Int
     package var deadLetters = 0
     /// This includes the dead letters.
     package var bytes: Int
     /// The queue is full at this size. It is null if nothing limits the queue, or the disk is full.
     @Nullable package var capacityBytes: Int?
-    /// It has passed half of its capacity, and has not fallen below two fifths since.
+    /// The queue has passed half of its capacity, and has not fallen below two fifths since.
     package var isHalfFull = false
     /// QoS 1 and 2 messages are refused because of it, or were a few seconds ago.
     package var isRefusing = false
@@ -55,7 +55,7 @@ package struct QueueList: ControlMessage {
 
     /// The fullest queue is first.
     package var queues: [QueueRecord]
-    /// Null if the session log's leader has not answered. The replicated queues are missing then too.
+    /// This is null if the session log's leader has not answered. The replicated queues are missing then too.
     @Nullable package var sessions: Sessions?
     package var budgets: [Budget]
     /// The queues that only these nodes have are missing.
@@ -75,7 +75,7 @@ extension QueueRecord {
 
     package var name: String { isOfSessions ? id : ShortForm.naming(id) }
 
-    /// Such as `full in 3 d 4 h`.
+    /// The forecast is a text such as `full in 3 d 4 h`.
     package var forecast: String {
         if isFull { return "full" }
         if capacityBytes == nil { return "capacity unknown" }
@@ -83,7 +83,7 @@ extension QueueRecord {
         return growthBytesPerSecond == nil ? "growth unknown" : "not growing"
     }
 
-    /// Such as `50 rows, 12 KB of 25.3 GB, oldest 2 min, not growing`.
+    /// The figures are a text such as `50 rows, 12 KB of 25.3 GB, oldest 2 min, not growing`.
     package var figures: String {
         let counts = [(rows, kind == .action ? "row" : "message"), (deadLetters, "dead letter")]
         return counts.filter { $0.0 > 0 }.map { $0.counting($1) }.joined(separator: " and ")

@@ -23,7 +23,7 @@ package struct QueueTrend: Sendable {
     /// A slow receiver lets a full queue accept some rows, which must not end its alarm while it is nearly full.
     private static let fullHold: Int64 = 30_000
 
-    /// Nil until the queue has been measured for ``step``.
+    /// The growth is nil until the queue has been measured for ``step``.
     package private(set) var growth: Growth?
     /// It is set at half of the capacity, and cleared below two fifths.
     package private(set) var isHalfFull = false

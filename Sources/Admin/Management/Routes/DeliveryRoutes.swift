@@ -17,7 +17,7 @@ enum DeliveryRoutes {
         var webhookId: String
     }
     struct Discard: ControlMessage {
-        /// Without it, nothing changes and the reply is a preview.
+        /// Unless this is true, nothing changes and the reply is a preview.
         var confirm: Bool?
     }
     struct DeadLetterChange: ControlMessage {

@@ -1,6 +1,6 @@
 /// The number of queues that still need each shared message of one segment, in 8 bytes a message. Under the store's lock.
 struct SharedMessages {
-    /// In the order of their offsets, which is that of their commits. A count of 0 stays until all are 0.
+    /// The messages are in the order of their offsets and commits. A count of 0 stays until all are 0.
     private var sorted: ContiguousArray<(offset: UInt32, count: UInt32)> = []
     /// The counts of those that came out of order, as they do when a store is opened.
     private var unsorted: [UInt32: UInt32] = [:]

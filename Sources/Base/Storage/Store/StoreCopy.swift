@@ -24,7 +24,7 @@ package final class StoreCopy: Sendable {
         unsent = Mutex(segments.reversed())
     }
 
-    /// Blocks. Call it once.
+    /// This call blocks, and must be made only once.
     package func send(_ write: (Bytes) throws(StorageError) -> Void) throws(StorageError) {
         guard try log.waitForWriter(milliseconds: 10_000) else { throw .backlog }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.chunkBytes, alignment: 8)

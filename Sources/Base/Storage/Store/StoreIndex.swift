@@ -9,7 +9,7 @@ final class StoreIndex {
     /// In parts, so that a part can be copied while the lock is held.
     var tables = [[TableKey: TableEntry]](repeating: [:], count: partitions)
     var highestQueueID: UInt64 = 0
-    /// See ``StoreUsage``, also for the next two. They are counted anew when the WAL has been read.
+    /// These three counts feed ``StoreUsage``. They are counted anew when the WAL has been read.
     var entryCount = 0
     var filledQueues = 0
     var tableBytes = 0

@@ -1,8 +1,8 @@
-/// What a store's queues take on disk and in its index.
+/// The room that a store's queues take on disk and in its index.
 package struct StoreUsage: Sendable, Equatable {
-    /// Of the queues' records. A message that several queues share counts once.
+    /// The queues' records take these bytes. A message that several queues share counts once.
     package var queueBytes = 0
-    /// Of the records that nothing needs, in full segments. Compaction frees them.
+    /// Records that nothing needs take these bytes in full segments, until compaction frees them.
     package var deadBytes = 0
     /// The messages of all queues. A shared message counts for each.
     package var entries = 0
@@ -21,7 +21,7 @@ package struct StoreUsage: Sendable, Equatable {
 }
 
 extension DurableStore {
-    /// Reads nothing from disk.
+    /// The usage comes from the index, so it needs no disk access.
     package var usage: StoreUsage {
         lock.withLock {
             var usage = StoreUsage()
@@ -32,7 +32,7 @@ extension DurableStore {
         }
     }
 
-    /// What may still be written before the disk counts as full; nil if it does, or cannot be measured.
+    /// This many bytes fit before the disk counts as full. It is nil if the disk is full, or cannot be measured.
     package var freeBytes: Int? {
         let free = files.freeBytes(options.log.directory) - options.log.reserveBytes / 2
         return free > 0 && !log.admission.contains(.diskFull) ? free : nil

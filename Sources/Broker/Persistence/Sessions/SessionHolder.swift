@@ -34,7 +34,7 @@ final class SessionHolder: SessionRecording, SessionOwnership {
     private var postponed: Set<UInt64> = []
     /// The log does not know these clean sessions, so they end with their connections. The keys are their ids.
     private var unregistered: [UInt64: Session] = [:]
-    /// By epoch, the clients whose sessions expired at their grant, before the leader reported the lengths of their queues.
+    /// These clients' sessions, by epoch, expired at their grant, before the leader reported the lengths of their queues.
     var expiredUncounted: [UInt64: String] = [:]
     /// This cluster's log has the shard's sessions. It is nil unless the node is the only member.
     private var ownCluster: UInt64?

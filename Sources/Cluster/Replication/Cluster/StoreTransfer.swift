@@ -30,7 +30,7 @@ final class StoreTransfer: Sendable {
 
     init(runtime: any Runtime) { self.runtime = runtime }
 
-    /// Nil while it runs. Only the receiving end has a value.
+    /// The outcome is nil while the transfer runs. Only the receiving end has a value.
     var outcome: Result<Checked?, StorageError>? { result.withLock { $0 } }
 
     /// The copy does not fit beside this core's store, and waits for ``resume()``. That happens once.

@@ -84,7 +84,7 @@ package struct SessionBacklog: Sendable {
         }
     }
 
-    /// Blocks. Nil if this node has no current store, or the log's thread does not answer.
+    /// This call blocks. It returns nil if this node has no current store, or the log's thread does not answer.
     /// - Parameters:
     ///   - limit: the user's limits for one session.
     ///   - receivedAt: decodes the time of a queued message.

@@ -12,7 +12,7 @@ package enum LogEntry {
     case barrier(token: UInt64)
     /// Removes a message that the leader's store cannot give back.
     case removeDamaged(epoch: UInt64, position: UInt64)
-    /// Sets what each session's queue is compared with. From feature level 10 on. [ADR-0079]
+    /// Sets what each session's queue is compared with. It needs feature level 10. [ADR-0079]
     case room(Room)
 
     /// The first byte of an encoded batch.

@@ -3,7 +3,7 @@ import Glibc
 
 /// The budget that the queues of actions, dead letters and persistent sessions share. [ADR-0079]
 package struct QueueSettings: Sendable {
-    /// Nil if only the disk's size limits it.
+    /// This is nil if only the disk's size limits the budget.
     package var diskBytes: Int?
     package var memoryBytes: Int
 

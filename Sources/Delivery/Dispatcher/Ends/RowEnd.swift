@@ -10,7 +10,7 @@ enum DropPolicy: String {
     case messageExpiry = "expired"
     /// `buffer.mode: memory`, after `shutdown.drain_timeout`.
     case stopped
-    /// `sluice ctl queues discard`.
+    /// An operator has discarded the row.
     case discarded
 }
 

@@ -18,7 +18,7 @@ struct InboxBuffer {
     private(set) var rows = 0
     /// Of the rows that the worker has.
     var takenBytes = 0
-    /// Of the replicated rows of all senders, if there are several and the buffer drops no rows.
+    /// The replicated rows of all senders take these bytes. It is set if there are several, and the buffer drops no rows.
     var queueBytes = 0
     /// False between two leases, when stored rows are missing from these counts.
     private(set) var hasAllRows = true
@@ -28,7 +28,7 @@ struct InboxBuffer {
     var pendingDrop = 0
     /// Of the rows that have ended here. The worker takes what it has collected.
     var exit = RowExit(maxOutcomes: InboxBuffer.maxOutcomes)
-    /// Since when it is full, so that publishers are refused or wait; 0 if it is not, or drops rows instead.
+    /// The buffer has been full since this time, so publishers are refused or wait. It is 0 otherwise, or if rows are dropped.
     private(set) var congestedSince: Int64 = 0
     private var exceedsMaxBytes = false
     /// The rows have outgrown the share since the budget was measured.

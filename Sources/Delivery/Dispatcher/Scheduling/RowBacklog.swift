@@ -33,7 +33,7 @@ final class LoadedRows: @unchecked Sendable {
 final class RowBacklog {
     private enum Entry {
         case span(RowSpan)
-        /// Spans far from the front of a long backlog.
+        /// These spans are far from the front of a long backlog.
         case packed(PackedSpans)
         case rows(RowChunk)
 

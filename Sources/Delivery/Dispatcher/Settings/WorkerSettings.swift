@@ -111,7 +111,7 @@ package struct WorkerSettings: Sendable {
     /// The ``maxBytes`` of a queue that only its share of the budget limits.
     package static let unlimitedBytes = Room.unlimited.bytes
 
-    /// Of all rows that are queued or in flight, on disk and in memory. The default is that of one of EMQX's workers.
+    /// This limits all rows that are queued or in flight, on disk and in memory. The default is that of one of EMQX's workers.
     package var maxBytes = 256 << 20
     /// Whether rows are in a log until they have their outcome.
     package var isStored = false

@@ -2,9 +2,9 @@ import Storage
 
 /// How much of a node's disk and memory the queues may take together. Pure. [ADR-0079]
 package struct BudgetLimits: Sendable {
-    /// What a stored row or message takes in memory at most, on average over a long queue.
+    /// A row or message of a long queue takes at most this many bytes of memory, on average.
     private static let memoryPerEntry = 24
-    /// What one more subscriber of a message takes in its record and in two snapshots.
+    /// One more subscriber of a message takes this many bytes in its record and in two snapshots.
     private static let diskPerEntry = 68
 
     private let diskBytes: Int?
@@ -15,7 +15,7 @@ package struct BudgetLimits: Sendable {
         (self.diskBytes, self.memoryBytes) = (diskBytes, memoryBytes)
     }
 
-    /// What is still free. A little always is, so that a short queue can grow until the disk is really full.
+    /// Returns the free room. A little is always free, so that a short queue can grow until the disk is really full.
     /// - Parameters:
     ///   - used: by the node's stores together.
     ///   - freeBytes: of their disk.
@@ -30,7 +30,7 @@ package struct BudgetLimits: Sendable {
         return Room(bytes: bytes, entries: max(entries - used.entries, entries / 64 / parts))
     }
 
-    /// What one session's queue is compared with. However many sessions have a backlog, they leave a fifth of their
+    /// Returns the room for one session's queue. However many sessions have a backlog, they leave a fifth of their
     /// budget to the actions.
     /// - Parameters:
     ///   - used: by all sessions together.

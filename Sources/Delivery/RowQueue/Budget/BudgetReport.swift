@@ -1,10 +1,10 @@
 import Buffers
 
-/// What a node tells the others about the budget. A node of version 0.5 tells nothing.
+/// A node tells the others this about the budget. A node of version 0.5 tells nothing.
 struct BudgetReport: Equatable {
-    /// What is still free on a core whose copy of the shared log is current.
+    /// A core reports its free room while its copy of the shared log is current.
     var room = Room.unlimited
-    /// From the leader: the replicated dead letters, by ``DeadLetter/sink``.
+    /// The leader reports the sizes of the replicated dead letters, by ``DeadLetter/sink``.
     var letters: [String: Room] = [:]
 
     init() {}

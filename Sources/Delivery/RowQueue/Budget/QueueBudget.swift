@@ -13,7 +13,7 @@ package final class QueueBudget: Sendable {
         var report = BudgetReport()
     }
 
-    /// Milliseconds between updates.
+    /// The updates are this many milliseconds apart.
     static let interval: Int64 = 250
 
     private let limits: BudgetLimits
@@ -27,11 +27,11 @@ package final class QueueBudget: Sendable {
         self.deadLetters = deadLetters
     }
 
-    /// What is still free on this node.
+    /// This much room is free on this node.
     package var localRoom: Room { state.withLock { $0.local } }
-    /// What is still free on the core that has least.
+    /// This much room is free on the core that has least.
     package var sharedRoom: Room { state.withLock { $0.shared } }
-    /// What a persistent session's queue is compared with. Only a core knows it.
+    /// A persistent session's queue is compared with this room. Only a core knows it.
     package var sessionRoom: Room { state.withLock { $0.sessions } }
     /// The actions that have rows or dead letters, and the rules that have dead letters.
     package var usage: [QueueUsage] { state.withLock { $0.usage } }

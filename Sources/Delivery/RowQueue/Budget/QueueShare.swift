@@ -1,6 +1,6 @@
 /// Where an action's queue stands against its share of the budget. Pure.
 package struct QueueShare: Sendable, Equatable {
-    /// About what a stored row takes on disk besides its frame.
+    /// A stored row takes about this many bytes on disk besides its frame.
     private static let rowOverhead = 64
 
     /// The bytes that the queue's rows may take on disk beside its dead letters.

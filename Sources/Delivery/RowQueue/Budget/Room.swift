@@ -7,7 +7,7 @@ package struct Room: Sendable, Equatable {
     static let zero = Room(bytes: 0, entries: 0)
 
     package var bytes: Int
-    /// Stored rows or messages. Each takes memory in the index of each queue that has it.
+    /// An entry is a stored row or message. It takes memory in the index of each queue that has it.
     package var entries: Int
 
     package init(bytes: Int, entries: Int) { (self.bytes, self.entries) = (bytes, entries) }
@@ -29,7 +29,7 @@ package struct Room: Sendable, Equatable {
         Room(bytes: Int(Double(bytes) * factor), entries: Int(Double(entries) * factor))
     }
 
-    /// Rounded down by less than 1 %, so that small changes need no report and no log entry.
+    /// The amounts are rounded down by less than 1 %, so that small changes need no report and no log entry.
     var rounded: Room {
         func round(_ amount: Int) -> Int {
             let shift = max(0, Int.bitWidth - amount.leadingZeroBitCount - 8)

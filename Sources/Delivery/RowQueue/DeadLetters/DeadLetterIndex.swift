@@ -8,7 +8,7 @@ struct DeadLetterIndex {
     struct Tally {
         let owner: Owner
         var count = 0
-        /// Its first dead letter is the first of all that exist from this number on.
+        /// The first dead letter that exists from this number on is the queue's oldest.
         var first: UInt64 = 0
         /// The size of their rows and responses.
         fileprivate var weight = 0.0
@@ -19,11 +19,11 @@ struct DeadLetterIndex {
     /// Consecutive dead letters of one queue, in ascending order, with its index in ``tallies``.
     private var runs: [(first: UInt64, tally: Int)] = []
     private var indexes: [Owner: Int] = [:]
-    /// As of the last ``recount(_:)``, with the dead letters that were added since.
+    /// The tallies are those of the last ``recount(_:)``, with the dead letters that were added since.
     private var tallies: [Tally] = []
     /// Dead letters from this number on are not indexed yet.
     var end: UInt64 = 0
-    /// Monotonic milliseconds of the last ``recount(_:)``.
+    /// The last ``recount(_:)`` was at this time, in monotonic milliseconds.
     var countedAt = Int64.min / 2
 
     var count: Int { tallies.reduce(0) { $0 + $1.count } }

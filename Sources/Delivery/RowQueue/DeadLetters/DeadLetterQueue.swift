@@ -35,7 +35,7 @@ package final class DeadLetterQueue: Sendable {
     private let state = Mutex(State())
     /// By the id of the log's queue.
     private let indexes = Mutex<[[UInt64]: DeadLetterIndex]>([:])
-    /// For the budget, by whether they are those of the shared log.
+    /// The budget has used these tallies last. The key is true for those of the shared log.
     private let lastTallies = Mutex<[Bool: [DeadLetterIndex.Tally]]>([:])
     /// The shared log still shows dead letters whose removal has been submitted.
     private let isTrimming = Atomic(false)

@@ -13,7 +13,7 @@ package final class RuleLetterStore: Sendable {
 
     init(_ logs: RowLogs) { self.logs = logs }
 
-    /// For one rule in one log; 0 if rules keep no dead letters, and `.max` if only their share limits them.
+    /// This limits one rule in one log. It is 0 if rules keep no dead letters, and `.max` if only their share limits them.
     package var maxBytes: Int {
         get { limit.load(ordering: .relaxed) }
         set { limit.store(newValue, ordering: .relaxed) }

@@ -1,4 +1,4 @@
-/// Spans in about 9 bytes each. When several shards store rows slowly, their streams alternate, and each row has a span of
+/// Stores spans in about 9 bytes each. When several shards store rows slowly, their streams alternate, and each row has a span of
 /// its own. The encoding is only ever in memory.
 package struct PackedSpans {
     private var bytes: [UInt8] = []

@@ -82,7 +82,7 @@ package final class SharedRowLog: RowLog {
     /// Whether this node answers for the dead letters of replicated rows.
     package var isLeading: Bool { state.withLock { $0.events.isLeading } }
 
-    /// What the leader is to put into the log: ``QueueBudget/sessionRoom``, or unlimited while no session is near it.
+    /// The leader puts this into the log: ``QueueBudget/sessionRoom``, or unlimited while no session is near it.
     package internal(set) var sessionLimit: Room {
         get { state.withLock { $0.sessionLimit } }
         set { state.withLock { $0.sessionLimit = newValue } }

@@ -25,7 +25,7 @@ package struct RowDiscard {
         _ = scanner.localEnds()
     }
 
-    /// Blocks.
+    /// This call blocks until the rows are removed.
     /// - Parameter removed: gets the number of rows of one use after their removal is committed.
     package func run(uses: LeaseScanner.UseResolver, removed: (_ use: Int, _ rows: Int) -> Void) throws(SinkFailure) {
         var (spans, result) = ([RowSpan](), ReadResult?.none)

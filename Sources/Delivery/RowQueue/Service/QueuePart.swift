@@ -1,4 +1,4 @@
-/// What one log holds for an action or a rule.
+/// The rows and dead letters that one log holds for an action or a rule.
 package struct QueuePart: Sendable {
     /// An action's id, or ``DeadLetter/sink(ofRule:)``.
     package let sink: String

@@ -26,7 +26,7 @@ package struct ActionFacts: ControlMessage {
     package var queued = 0
     /// A buffer that has dropped rows counts as full until it is half empty.
     package var isHalfFull = false
-    /// True while its full queue refuses QoS 1 and 2 messages.
+    /// This is true while the action's full queue refuses QoS 1 and 2 messages.
     package var isRefusing: Bool?
     package var isRetrying = false
     /// What has kept the oldest row queued for longer than ``maxLag``.
