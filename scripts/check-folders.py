@@ -58,7 +58,17 @@ LAYERS = {
     ],
     "Cluster/Consensus": ["Interface", "Messages", "Log", "Core", "Group", "Node"],
     "Cluster/Sessions": ["Format", "State", "Machine"],
-    "Delivery/RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
+    "Delivery/RowQueue": [
+        "Format",
+        "Budget",
+        "Log",
+        "Identity",
+        "Leases",
+        "Reading",
+        "DeadLetters",
+        "Queue",
+        "Service",
+    ],
     "Delivery/Dispatcher": [
         "Settings",
         "Messages",

@@ -146,7 +146,7 @@ def test_the_recipes_lose_nothing(run):
     assert stored == sorted(m["temp"] for m in MESSAGES if m not in OTHERS[:2])
     assert run.dead_letters("ClickHouse") == [("HTTP 500", 2)]
 
-    wait_for(lambda: all(each.startswith("dead_letters:") for each in alarms(run.broker)), what="the end of the outages")
+    wait_for(lambda: all(name.startswith("dead_letters:") for name in alarms(run.broker)), what="the outages' end")
     shown = [
         run.broker.output,
         run.broker.ask("dlq show"),

@@ -79,7 +79,7 @@ def test_rejected_inputs_are_counted_raise_an_alarm_and_reach_on_error(sluice, c
 def test_a_rule_that_keeps_failing_raises_an_alarm_until_it_is_edited(sluice, client):
     broker = sluice(rules=rule_file(plain={"sql": SELECT}))
     client(broker, "meter-7").publish_all("t/7", [b"secret"] * 10, 1)
-    [alarm] = wait_for(lambda: [each for each in broker.ask("alarms activated") if each["name"] == "rule_failing/plain"])
+    [alarm] = wait_for(lambda: [one for one in broker.ask("alarms activated") if one["name"] == "rule_failing/plain"])
     assert "decode_json, client meter-7, topic t/7" in alarm["message"]
     assert "client meter-7, topic t/7" in broker.ctl("rules", "show", "plain").stdout
     edit(broker, plain={"sql": 'SELECT payload FROM "t/+"'})

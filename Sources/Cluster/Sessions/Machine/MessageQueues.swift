@@ -181,8 +181,3 @@ final class MessageQueues {
         }
     }
 }
-
-extension SessionQueue {
-    @inline(__always)
-    fileprivate func exceeds(_ limit: Room) -> Bool { count > limit.entries || bytes > limit.bytes }
-}

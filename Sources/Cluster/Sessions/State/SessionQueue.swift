@@ -1,4 +1,5 @@
 import DequeModule
+import RowQueue
 
 /// The messages of one session, in order, 8 bytes each. The store has the same positions, but knows of a change only
 /// after its commit, and its sizes change with compaction.
@@ -24,6 +25,9 @@ package struct SessionQueue {
     }
 
     package func bytes(ofFirst count: Int) -> Int { entries.prefix(count).reduce(0) { $0 + $1.note.size } }
+
+    @inline(__always)
+    func exceeds(_ limit: Room) -> Bool { count > limit.entries || bytes > limit.bytes }
 
     mutating func insert(_ entry: QueueEntry) {
         bytes += entry.note.size
