@@ -72,8 +72,8 @@ def measure(node: Sluice, count: int, drain: Callable[[], float]) -> Result:
     after_stop = restart(node, lambda: node.terminate(TIMEOUT))
     per_second = drain()
     time.sleep(SETTLE_SECONDS)
-    sizes = (empty, queued, max(*peaks, node.rss_kb(peak=True)), node.rss_kb())
-    return Result(*(size // 1024 for size in sizes), ready_empty, after_kill, after_stop, per_second)
+    peak, drained = max(*peaks, node.rss_kb(peak=True)), node.rss_kb()
+    return Result(empty >> 10, queued >> 10, peak >> 10, drained >> 10, ready_empty, after_kill, after_stop, per_second)
 
 
 def action(count: int) -> Result:
