@@ -4,8 +4,6 @@ export default {
   "A new connector": "新建连接器",
   "A request is recorded with its message, and no archive has all messages of {topics}.":
     "请求随其消息一同记录，而 {topics} 的消息未被归档完整记录。",
-  "A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it.":
-    "记录在磁盘上排队，并一直重试到投递成功。如果接收方拒绝，它会成为死信。",
   "A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.":
     "记录在磁盘上排队并重试，最长 {age}。超时或被接收方拒绝的记录会成为死信。",
   "A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it.":

@@ -87,15 +87,15 @@ export function optionFields(definition, keys, onChange) {
     codec = CODECS.text,
   ) => bound(control, definition, path.includes(".") ? path.split(".") : locate(definition, [], { name: path }), codec);
   const summary = h("p", { class: "muted" });
-  const summarize = () =>
+  const summarize = () => {
+    const age = definition.buffer?.max_age ?? (definition.reply ? "1h" : "infinity");
     replace(
       summary,
-      definition.buffer?.max_age && definition.buffer.max_age !== "infinity"
-        ? t("A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.", {
-            age: definition.buffer.max_age,
-          })
-        : t("A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it."),
+      age === "infinity"
+        ? t("A row is queued on disk and retried until it is delivered. It becomes a dead letter if the receiver refuses it.")
+        : t("A row is queued on disk and retried for up to {age}. It becomes a dead letter after that, or if the receiver refuses it.", { age }),
     );
+  };
   const short = (/** @type {string} */ placeholder) => input({ class: "mono", placeholder });
   const methods = ["post", "put", "patch", "get", "delete"];
   const method = select(
