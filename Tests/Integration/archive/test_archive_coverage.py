@@ -228,7 +228,7 @@ def test_a_rule_with_an_archive_action(sluice, client):
 @pytest.mark.parametrize(
     ("buffer", "cause"),
     [
-        ({"max_bytes": "64KB"}, "queue_full"),
+        ({"max_bytes": "64KB", "on_full": "drop_oldest"}, "queue_full"),
         ({"max_bytes": "64KB", "on_full": "drop_newest", "mode": "memory"}, "queue_full"),
         ({"max_age": "5s"}, "expired"),
     ],

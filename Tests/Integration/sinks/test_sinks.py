@@ -140,7 +140,7 @@ def test_hostile_values_cannot_break_out_of_headers_paths_and_bodies(sluice, cli
 def test_a_full_buffer_drops_the_oldest_counts_it_and_never_delays_publishers(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     receiver.stop()
-    rule = webhook_rule("hook", "h/#", receiver.url, select="payload.n as n, payload.pad as pad").replace("64MB", "64KB")
+    rule = webhook_rule("hook", "h/#", receiver.url, select="payload.n as n, payload.pad as pad").replace("64MB", "64KB, on_full: drop_oldest")
     broker = sluice(rules={"hook.yaml": rule})
     publisher = client(broker)
     publisher.publish_all("h/a", [json.dumps({"n": n, "pad": "x" * 1000}).encode() for n in range(1000)], qos=1)
