@@ -297,7 +297,7 @@ def test_a_partial_write_blames_only_the_bad_rows_in_few_requests(start, client,
     assert not any("secret" in letter["error"] for letter in found) and "secret" not in broker.output
     # The answer names only one of these.
     send(broker, publisher, "out", [{"v": n, "d": f"new{n}" if n % 30 == 1 else "a"} for n in range(300)], failed=10)
-    assert alarms(broker) == [f"rows_lost:{sink('out')}"]
+    wait_for(lambda: sorted(alarms(broker)) == [f"{name}:{sink('out')}" for name in ("dead_letters", "rows_lost")])
 
 
 def test_the_search_for_a_bad_row_leaves_the_newest_value(start, client, influx, database):
