@@ -86,10 +86,7 @@ package final class QueueBudget: Sendable {
             size = Room(bytes: max(size.bytes, health.bytes), entries: size.entries + health.memoryRows)
         }
         guard size.entries > 0 else { return nil }
-        // `max_bytes` applies to the rows as the worker counts them, which may be without their records' overhead.
-        let overhead = health.bytes > rows.bytes / 3 ? max(1, Double(rows.bytes) / Double(health.bytes)) : 1
-        let limit = Int(Double(reader?.maxBytes ?? Room.unlimited.bytes) * overhead) + allLetters.bytes
-        let capacity = min(free.capacity(of: size), limit)
+        let capacity = min(free.capacity(of: size), reader.map { $0.maxBytes + allLetters.bytes } ?? .max)
         return QueueUsage(
             kind: .action, id: queue.action.id, rows: size.entries, bytes: size.bytes, capacity: capacity,
             isFull: reader?.refusesMessages == true)
