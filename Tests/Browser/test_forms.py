@@ -323,7 +323,7 @@ def test_an_action_that_refuses_every_row_is_not_shown_as_healthy(node, open_tab
         expect(problem).to_contain_text(cause)
         expect(problem).to_contain_text("Fix the action or the receiver, and replay the dead letters")
         expect(problem).to_contain_text("5 dead letters are waiting.")
-        expect(each.main.get_by_text(name, exact=True)).to_have_count(1)
+        expect(each.card("Problems").get_by_text(name, exact=True)).to_have_count(1)
         assert not INTERNAL.search(prose(each.main))
         text = problem.inner_text().replace(name, "").replace(node.api.get("overview")["node"], "")
         words = set(re.findall("[A-Za-z]{2,}", text))
