@@ -2,9 +2,10 @@
 
 from playwright.sync_api import expect
 
-from scene import MARKUP, add_webhook, publish
+from scene import MARKUP, add_webhook
 from support.api import PASSWORD, basic
 from support.broker import free_port
+from support.mqtt import Client
 
 
 def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
@@ -66,7 +67,10 @@ def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
 
 def test_an_alarm_is_in_chinese_and_goes_to_the_history(lone_node, open_tab):
     lone_node.api.post("rules", {"id": "sum", "sql": 'SELECT payload.a + 1 AS n FROM "#"'}, 201)
-    publish(lone_node, MARKUP, ["not JSON"] * 10, MARKUP)
+    # QoS 0 messages leave no dead letters, which would raise a second alarm.
+    with Client(lone_node.port, MARKUP, version=5) as client:
+        client.publish_all(MARKUP, ["not JSON"] * 10, qos=0)
+        client.disconnect()
     tab = open_tab(lone_node, "zh-CN")
     tab.go("")
     problem = tab.card("Problems").locator("li")
