@@ -1,3 +1,5 @@
+import Buffers
+
 /// The entries of 64 consecutive positions of a queue, packed. A slot is a position within the page.
 ///
 /// Neighbouring messages mostly follow each other in the WAL and differ little, so each entry is encoded by its
@@ -122,9 +124,9 @@ struct IndexPage {
         let change = UInt64((entry.length ^ last.length).rotatedRight(3)) << 1 | (note == 0 ? 0 : 1)
         let flags = (gap == 0 ? 0 : Self.hasGap) | (change == 0 ? 0 : Self.hasChange)
         bytes.append(UInt8(truncatingIfNeeded: entry.note) & Self.noteBits | flags)
-        if gap != 0 { append(varint: gap) }
-        if change != 0 { append(varint: change) }
-        if note != 0 { append(varint: note) }
+        if gap != 0 { bytes.append(varint: gap) }
+        if change != 0 { bytes.append(varint: change) }
+        if note != 0 { bytes.append(varint: note) }
         last = entry
         encoded |= 1 << slot
         live |= 1 << slot
@@ -137,32 +139,11 @@ struct IndexPage {
         offset += 1
         entry.place &+= UInt64(entry.length)
         entry.note = entry.note & ~UInt32(Self.noteBits) | UInt32(tag & Self.noteBits)
-        if tag & Self.hasGap != 0 { entry.place &+= varint(at: &offset).rotatedRight(64 - 3) }
+        if tag & Self.hasGap != 0 { entry.place &+= bytes.varint(at: &offset).rotatedRight(64 - 3) }
         guard tag & Self.hasChange != 0 else { return }
-        let change = varint(at: &offset)
+        let change = bytes.varint(at: &offset)
         entry.length ^= UInt32(truncatingIfNeeded: change >> 1).rotatedRight(32 - 3)
-        if change & 1 != 0 { entry.note ^= UInt32(truncatingIfNeeded: varint(at: &offset)) << 6 }
-    }
-
-    private mutating func append(varint value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(rest))
-    }
-
-    @inline(__always)
-    private func varint(at offset: inout Int) -> UInt64 {
-        var (value, shift): (UInt64, UInt64) = (0, 0)
-        while true {
-            let byte = bytes[offset]
-            offset += 1
-            value |= UInt64(byte & 0x7F) &<< shift
-            if byte < 0x80 { return value }
-            shift &+= 7
-        }
+        if change & 1 != 0 { entry.note ^= UInt32(truncatingIfNeeded: bytes.varint(at: &offset)) << 6 }
     }
 }
 

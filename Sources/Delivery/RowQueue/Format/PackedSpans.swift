@@ -1,33 +1,28 @@
+import Buffers
+
 /// Stores spans in about 9 bytes each. When several shards store rows slowly, their streams alternate, and each row has a span of
 /// its own. The encoding is only ever in memory.
 package struct PackedSpans {
-    private var bytes: [UInt8] = []
+    private var bytes: ContiguousArray<UInt8> = []
 
     package init(_ spans: [RowSpan]) {
         var previous = Previous()
         for span in spans {
             let stream = span.first.rawValue >> 44
-            append(stream)
-            append(span.first.rawValue &- exchange(&previous[stream], with: span.first.rawValue))
-            append(UInt64(bitPattern: span.queuedAt &- exchange(&previous.time, with: span.queuedAt)))
-            append(span.rows)
-            append(UInt64(span.bytes))
-            append(UInt64(span.use))
+            bytes.append(varint: stream)
+            bytes.append(varint: span.first.rawValue &- exchange(&previous[stream], with: span.first.rawValue))
+            bytes.append(varint: UInt64(bitPattern: span.queuedAt &- exchange(&previous.time, with: span.queuedAt)))
+            bytes.append(varint: span.rows)
+            bytes.append(varint: UInt64(span.bytes))
+            bytes.append(varint: UInt64(span.use))
         }
-        bytes = bytes.withUnsafeBufferPointer { Array($0) }
+        bytes = bytes.withUnsafeBufferPointer { ContiguousArray($0) }
     }
 
     /// Decodes the spans, in order.
     package func unpack(limit: Int = .max) -> [RowSpan] {
         var (spans, previous, offset) = ([RowSpan](), Previous(), 0)
-        func next() -> UInt64 {
-            var (value, shift): (UInt64, UInt64) = (0, 0)
-            repeat {
-                value |= UInt64(bytes[offset] & 0x7F) << shift
-                (offset, shift) = (offset + 1, shift + 7)
-            } while bytes[offset - 1] >= 0x80
-            return value
-        }
+        func next() -> UInt64 { bytes.varint(at: &offset) }
         while offset < bytes.count, spans.count < limit {
             let stream = next()
             previous[stream] &+= next()
@@ -49,14 +44,5 @@ package struct PackedSpans {
             get { places[Int(stream % 64)] }
             set { places[Int(stream % 64)] = newValue }
         }
-    }
-
-    private mutating func append(_ value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(rest))
     }
 }
