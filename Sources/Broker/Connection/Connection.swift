@@ -206,7 +206,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
 
     private func checkReadAhead() {
         guard let readAhead, context.now >= readAhead.checkAt else { return }
-        readAhead.check(isPaused: isPausedBySink && !pauseReasons.contains(.backlog))
+        readAhead.check(isPaused: isPausedBySink, readsResponses: !pauseReasons.contains(.backlog))
         if readAhead.isSpent, !isPausedBySink { self.readAhead = nil }
     }
 

@@ -5,8 +5,8 @@ import MQTTCodec
 /// Keeps a publisher connected while a full sink pauses it. Confined to its shard. [MQTT-3.12.4-1] [MQTT3-3.12.4-1]
 ///
 /// The client's PINGREQ follows messages that cannot be handled yet. So its input is read into a buffer, where each PINGREQ is
-/// answered and nothing else is handled. When that buffer is full, a PINGREQ can no longer arrive, and the client gets a
-/// PINGRESP at intervals instead. [~MQTT5 §3.13]
+/// answered and nothing else is handled. When that buffer fills, a PINGREQ may be far behind in the unread input. The client
+/// then gets a PINGRESP at intervals until all its input has been read, also between pauses. [~MQTT5 §3.13]
 final class ReadAhead {
     /// Reading ahead begins when a pause has lasted this many milliseconds.
     static let delay: Int64 = 250
@@ -14,7 +14,7 @@ final class ReadAhead {
     private static let maxInterval: Int64 = 2000
     private static let maxBytes = (connection: 1 << 20, shard: 8 << 20)
 
-    /// ``check(isPaused:)`` is due at this time, in monotonic milliseconds.
+    /// ``check(isPaused:readsResponses:)`` is due at this time, in monotonic milliseconds.
     var checkAt: Int64
     /// Why the peer has ended the connection, after the buffered input.
     private(set) var endReason: String?
@@ -32,6 +32,8 @@ final class ReadAhead {
     private var pings = PingCounter()
     /// The PINGREQs that have been answered and not parsed.
     private var answered = 0
+    /// The buffer has been full, and each check since has found unread input.
+    private var isBehind = false
     private var lastResponseAt: Int64
 
     /// - Parameter keepAliveTimeout: see ``ConnectTerms/keepAliveTimeout``.
@@ -52,25 +54,24 @@ final class ReadAhead {
     var hasUnhandledInput: Bool { buffer.count + reader.pendingBytes > 2 * answered }
 
     /// Whether the connection no longer needs it, unless a sink pauses the client again.
-    var isSpent: Bool { !isBuffering && answered == 0 }
+    var isSpent: Bool { !isBuffering && !isBehind && answered == 0 }
 
     private var hasRoom: Bool {
         buffer.count < Self.maxBytes.connection && context.readAheadBytes < Self.maxBytes.shard
     }
 
-    /// - Parameter isPaused: a sink pauses the client, which reads its responses.
-    func check(isPaused: Bool) {
+    /// - Parameters:
+    ///   - isPaused: a sink pauses the client.
+    ///   - readsResponses: the client reads its output.
+    func check(isPaused: Bool, readsResponses: Bool) {
         checkAt = context.now + interval
-        guard isPaused, endReason == nil else { return }
-        if !exchange(&isBuffering, with: true) {
-            pings = PingCounter()
-            respond(to: pings.count(in: reader.pendingInput) - answered)
-        }
-        guard !hasRoom else { return transport.resumeReading() }
+        guard readsResponses, endReason == nil else { return }
+        if isPaused { fillBuffer() }
+        isBehind = isBehind && transport.hasUnreadInput()
         // A peer that has closed would answer with a reset, which discards its unread messages.
-        guard hasKeepAlive, context.now - lastResponseAt >= interval, transport.hasUnreadInput(),
-            !transport.hasPeerEnded()
-        else { return }
+        guard isBehind, hasKeepAlive, context.now - lastResponseAt >= interval, !transport.hasPeerEnded() else {
+            return
+        }
         writeResponse()
     }
 
@@ -78,7 +79,9 @@ final class ReadAhead {
         buffer.append(bytes)
         context.readAheadBytes += bytes.count
         respond(to: pings.count(in: bytes))
-        if !hasRoom { transport.pauseReading() }
+        guard !hasRoom else { return }
+        isBehind = true
+        transport.pauseReading()
     }
 
     /// Keeps the connection until its input is handled, as if the end had not been read.
@@ -106,6 +109,14 @@ final class ReadAhead {
         guard answered > 0 else { return false }
         answered -= 1
         return true
+    }
+
+    private func fillBuffer() {
+        if !exchange(&isBuffering, with: true) {
+            pings = PingCounter()
+            respond(to: pings.count(in: reader.pendingInput) - answered)
+        }
+        if hasRoom { transport.resumeReading() } else { isBehind = true }
     }
 
     private func respond(to count: Int) {

@@ -1,6 +1,7 @@
 """A publisher that `on_full: block` pauses stays connected, and loses nothing."""
 
 import json
+import time
 
 import paho.mqtt.client as paho
 import pytest
@@ -13,12 +14,21 @@ SINK = "http:r~1"
 PING = packet(PINGREQ, 0, b"")
 
 
-class Outage:
-    """A node whose blocking webhook has a receiver that is down until `end`."""
+def down(request) -> int:
+    return 503
 
-    def __init__(self, sluice, faulty_receiver, config=None, max_bytes="64KB"):
+
+def slow(request) -> int:
+    time.sleep(len(request.body) / 500_000)
+    return 200
+
+
+class Outage:
+    """A node whose blocking webhook has a receiver that fails until `end`."""
+
+    def __init__(self, sluice, faulty_receiver, config=None, max_bytes="64KB", answer=down):
         self.is_over = False
-        self.receiver = faulty_receiver(lambda request, number: 200 if self.is_over else 503)
+        self.receiver = faulty_receiver(lambda request, number: 200 if self.is_over else answer(request))
         webhook = {
             "url": self.receiver.url,
             "retry": {"initial": "20ms", "max": "100ms"},
@@ -63,14 +73,34 @@ def paho_resumes_partial_frames(monkeypatch):
     monkeypatch.setattr(paho._WebsocketWrapper, "send", send_or_wait)
 
 
-@pytest.mark.usefixtures("paho_resumes_partial_frames")
+@pytest.fixture
+def paho_masks_with_zeros(monkeypatch):
+    """Paho masks WebSocket frames byte by byte, and reads no PINGRESP until its backlog is written or the socket is full.
+
+    For 12 MB, that takes longer than the keep alive on a busy machine. A key of zeros needs no such work.
+    """
+    create = paho._WebsocketWrapper._create_frame
+
+    def create_with_zero_key(wrapper, opcode, data, do_masking=1):
+        frame = create(wrapper, opcode, data, 0)
+        if not do_masking:
+            return frame
+        frame[1] |= 0x80
+        return frame[: len(frame) - len(data)] + bytes(4) + data
+
+    monkeypatch.setattr(paho._WebsocketWrapper, "_create_frame", create_with_zero_key)
+
+
+@pytest.mark.usefixtures("paho_resumes_partial_frames", "paho_masks_with_zeros")
 @pytest.mark.parametrize("transport", ["tcp", "ssl", "ws"])
-@pytest.mark.parametrize("qos, count", [(1, 300), (0, 3000)], ids=["window", "flood"])
-def test_paho_stays_connected(sluice, faulty_receiver, certificates, transport, qos, count):
+@pytest.mark.parametrize(
+    "qos, count, answer", [(1, 300, down), (0, 3000, down), (0, 3000, slow)], ids=["window", "flood", "slow"]
+)
+def test_paho_stays_connected(sluice, faulty_receiver, certificates, transport, qos, count, answer):
     port = free_port()
     files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
     listeners = {"ssl": {"default": {"bind": f"127.0.0.1:{port}", "ssl_options": files}}}
-    outage = Outage(sluice, faulty_receiver, {"listeners": listeners}, max_bytes="512KB")
+    outage = Outage(sluice, faulty_receiver, {"listeners": listeners}, max_bytes="512KB", answer=answer)
     kind = "websockets" if transport == "ws" else "tcp"
     device = paho.Client(paho.CallbackAPIVersion.VERSION2, "device", transport=kind, reconnect_on_failure=False)
     if transport == "ssl":
