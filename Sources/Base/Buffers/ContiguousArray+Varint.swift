@@ -10,7 +10,7 @@ extension ContiguousArray<UInt8> {
         append(UInt8(rest))
     }
 
-    /// Reads what ``append(varint:)`` has written, and moves the offset past it. It traps on other data.
+    /// Reads what ``append(varint:)`` has written, and moves the offset past it. It is not for outside data.
     @inlinable @inline(__always)
     package func varint(at offset: inout Int) -> UInt64 {
         var (value, shift): (UInt64, UInt64) = (0, 0)

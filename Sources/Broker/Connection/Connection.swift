@@ -199,7 +199,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         else { return }
         readAhead =
             readAhead
-            ?? ReadAhead(transport, reader, writer, keepAliveTimeout: terms.keepAliveTimeout, context: context)
+            ?? ReadAhead(
+                transport, reader, writer, keepAliveTimeout: terms.keepAliveTimeout, acceptedAt: acceptedAt,
+                context: context)
         readAhead?.checkAt = context.now + ReadAhead.delay
         scheduleDeadline()
     }

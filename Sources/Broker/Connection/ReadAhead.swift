@@ -27,22 +27,25 @@ final class ReadAhead {
     private let context: ShardContext
     /// The checks are this many milliseconds apart.
     private let interval: Int64
-    private let hasKeepAlive: Bool
+    /// No PINGREQ is expected before this time, which is half a keep alive into the connection. An unrequested PINGRESP
+    /// resets a client that has closed with data still to send, as a script does, and that data is lost.
+    private let firstPingAt: Int64
     private var buffer = OutputBuffer(capacity: 0)
     private var pings = PingCounter()
     /// The PINGREQs that have been answered and not parsed.
     private var answered = 0
-    /// The buffer has been full, and each check since has found unread input.
+    /// The buffer has reached its own limit or the shard's, and each check since has found unread input.
     private var isBehind = false
     private var lastResponseAt: Int64
 
     /// - Parameter keepAliveTimeout: see ``ConnectTerms/keepAliveTimeout``.
     init(
         _ transport: Transport, _ reader: PacketReader, _ writer: PacketWriter, keepAliveTimeout: Int64,
-        context: ShardContext
+        acceptedAt: Int64, context: ShardContext
     ) {
         (self.transport, self.reader, self.writer, self.context) = (transport, reader, writer, context)
-        hasKeepAlive = keepAliveTimeout > 0
+        let hasKeepAlive = keepAliveTimeout > 0
+        firstPingAt = hasKeepAlive ? acceptedAt + keepAliveTimeout / 3 : .max
         interval = hasKeepAlive ? min(keepAliveTimeout / 6, Self.maxInterval) : Self.maxInterval
         checkAt = context.now + Self.delay
         lastResponseAt = context.now
@@ -62,14 +65,15 @@ final class ReadAhead {
 
     /// - Parameters:
     ///   - isPaused: a sink pauses the client.
-    ///   - readsResponses: the client reads its output.
+    ///   - readsResponses: the client reads what the broker sends.
     func check(isPaused: Bool, readsResponses: Bool) {
         checkAt = context.now + interval
         guard readsResponses, endReason == nil else { return }
         if isPaused { fillBuffer() }
         isBehind = isBehind && transport.hasUnreadInput()
         // A peer that has closed would answer with a reset, which discards its unread messages.
-        guard isBehind, hasKeepAlive, context.now - lastResponseAt >= interval, !transport.hasPeerEnded() else {
+        guard isBehind, context.now >= firstPingAt, context.now - lastResponseAt >= interval, !transport.hasPeerEnded()
+        else {
             return
         }
         writeResponse()

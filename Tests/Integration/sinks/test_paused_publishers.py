@@ -1,5 +1,6 @@
 """A publisher that `on_full: block` pauses stays connected, and loses nothing."""
 
+import contextlib
 import json
 import time
 
@@ -24,7 +25,7 @@ def slow(request) -> int:
 
 
 class Outage:
-    """A node whose blocking webhook has a receiver that fails until `end`."""
+    """A node whose blocking webhook has a receiver that is down or slow until `end`."""
 
     def __init__(self, sluice, faulty_receiver, config=None, max_bytes="64KB", answer=down):
         self.is_over = False
@@ -154,3 +155,34 @@ def test_a_paused_publisher_that_closes_keeps_its_messages(sluice, client, fault
     holds_for(lambda: outage.node.ask("clients show", "device")["connected"], 0.5)
     outage.end("device", 50)
     wait_for(lambda: outage.node.ctl("clients", "show", "device", check=False).returncode == 4)
+
+
+def flood(device) -> int:
+    """Publishes until the node takes no more. Returns the number of whole messages."""
+    count = 0
+    device.sock.settimeout(1.5)
+    with contextlib.suppress(TimeoutError):
+        while count < 20_000:
+            device.send(device.publish_packet("r", message(count, 4000)))
+            count += 1
+    assert count < 20_000
+    return count
+
+
+def test_a_script_that_closes_with_data_still_to_send_keeps_its_messages(sluice, client, faulty_receiver):
+    outage = Outage(sluice, faulty_receiver, max_bytes="512KB")
+    device = client(outage.node, "device", keepalive=600)
+    count = flood(device)
+    device.close()
+    holds_for(lambda: pings(outage.node) == (0, 0), 3)
+    outage.end("device", count)
+
+
+def test_unrequested_responses_end_when_the_input_is_read(sluice, client, faulty_receiver):
+    outage = Outage(sluice, faulty_receiver, max_bytes="512KB")
+    device = client(outage.node, "device", keepalive=6)
+    count = flood(device)
+    device.expect_other(PINGRESP)
+    outage.end("device", count)
+    before = pings(outage.node)
+    holds_for(lambda: pings(outage.node) == before, 4)
