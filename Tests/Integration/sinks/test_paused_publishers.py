@@ -76,7 +76,7 @@ def paho_resumes_partial_frames(monkeypatch):
 
 @pytest.fixture
 def paho_masks_with_zeros(monkeypatch):
-    """Paho masks WebSocket frames byte by byte, and reads no PINGRESP until its backlog is written or the socket is full.
+    """Paho masks WebSocket frames byte by byte, and reads nothing until its backlog is written or the socket is full.
 
     For 12 MB, that takes longer than the keep alive on a busy machine. A key of zeros needs no such work.
     """
