@@ -102,7 +102,7 @@ import Testing
         }
         // The cluster learns of it a little later, and does not know where it is.
         n2.mesh.setPeers([MeshMember(name: joiner.options.name, nodeID: joiner.options.nodeID)])
-        try await eventually("they meet") { joiner.isUp(n2) && n2.isUp(joiner) }
+        try await eventually("they meet") { joiner.hasMet(n2) }
         joiner.mesh.setPeers([n2.member])
         n2.post([1], to: n2.slot(of: joiner))
         try await eventually("it comes") { joiner.owner.received == [[1]] }

@@ -60,7 +60,7 @@ import Testing
         )
         n1.mesh.setPeers([MeshMember(name: n2.options.name)])
         n2.mesh.setPeers([n1.member])
-        try await eventually("they meet") { n1.isUp(n2) && n2.isUp(n1) }
+        try await eventually("they meet") { n1.hasMet(n2) }
     }
 
     @Test func `A resolver says where a node is`() async throws {
@@ -69,7 +69,7 @@ import Testing
         n1.mesh.resolve { _ in [MeshAddress(host: "127.0.0.1", port: port)] }
         n1.mesh.setPeers([MeshMember(name: n2.options.name)])
         n2.mesh.setPeers([MeshMember(name: n1.options.name)])
-        try await eventually("they meet") { n1.isUp(n2) && n2.isUp(n1) }
+        try await eventually("they meet") { n1.hasMet(n2) }
     }
 
     @Test func `A link that breaks for a moment loses and doubles nothing`() async throws {
@@ -120,7 +120,7 @@ import Testing
             $0.listen = MeshAddress(host: "127.0.0.1", port: port)
         }
         again.mesh.setPeers([n1.member])
-        try await eventually("it is up again") { n1.isUp(again) && again.isUp(n1) }
+        try await eventually("it is up again") { n1.hasMet(again) }
         #expect(n1.post([3], to: n1.slot(of: again)) == 1, "numbers begin anew")
         try await eventually("it comes") { again.owner.received == [[3]] }
         #expect(n1.owner.ups == 2 && n1.owner.downs == 1)
@@ -135,7 +135,7 @@ import Testing
         try await eventually("both take it to be down") { n1.owner.downs == 1 && n2.owner.downs == 1 }
         #expect(n1.mesh.linkStatuses.first?.lastFailure?.contains("silent") == true)
         n1.mesh.unblock()
-        try await eventually("both are up") { n1.isUp(n2) && n2.isUp(n1) }
+        try await eventually("both are up") { n1.hasMet(n2) }
         #expect(n2.owner.received.isEmpty, "what was posted before is void")
         n1.post([2], to: n1.slot(of: n2))
         try await eventually("it comes") { n2.owner.received == [[2]] }
@@ -160,7 +160,7 @@ import Testing
         try await eventually("n1 takes n2 to be down") { n1.owner.downs == 1 }
         n1.mesh.unblock()
         try await eventually("both begin anew") {
-            n1.owner.ups == 2 && n2.owner.ups == 2 && n2.owner.downs == 1 && n1.isUp(n2) && n2.isUp(n1)
+            n1.owner.ups == 2 && n2.owner.ups == 2 && n2.owner.downs == 1 && n1.hasMet(n2)
         }
         #expect(n2.post([5], to: n2.slot(of: n1)) == 1)
         try await eventually("it comes") { n1.owner.received == [[5]] }
@@ -244,7 +244,7 @@ import Testing
             n2.mesh.linkStatuses.first?.lastFailure?.contains("peer limit") == true
         }
         n1.mesh.setPeers(Array(others.dropFirst()) + [n2.member])
-        try await eventually("there is room") { n1.isUp(n2) && n2.isUp(n1) }
+        try await eventually("there is room") { n1.hasMet(n2) }
         #expect((0..<64).contains(n1.slot(of: n2)))
         #expect(n1.mesh.linkStatuses.count == 64)
     }

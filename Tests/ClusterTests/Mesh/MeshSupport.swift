@@ -62,6 +62,14 @@ final class MeshFixture {
         }
 
         func isUp(_ other: Node) -> Bool { mesh.peers.contains { $0.name == other.options.name } }
+
+        /// Whether each has the other up in the same association. When their dials cross, one of them may first be up by a
+        /// link that the other has replaced, and what it posts then is void.
+        func hasMet(_ other: Node) -> Bool {
+            let mine = mesh.peers.first { $0.name == other.options.name }?.association
+            return mine != nil && mine == other.mesh.peers.first { $0.name == options.name }?.association
+        }
+
         func slot(of other: Node) -> Int { mesh.peers.first { $0.name == other.options.name }?.slot ?? -1 }
 
         @discardableResult
@@ -102,7 +110,7 @@ final class MeshFixture {
         for node in nodes { node.mesh.setPeers(nodes.filter { $0.options.name != node.options.name }.map(\.member)) }
         try await eventually("all are up") {
             nodes.allSatisfy { node in
-                nodes.allSatisfy { $0.options.name == node.options.name || node.isUp($0) }
+                nodes.allSatisfy { $0.options.name == node.options.name || node.hasMet($0) }
             }
         }
     }
